@@ -8,7 +8,7 @@ use clap::Args;
 use holdfast::{
     api::v1alpha1::{BackupPhase, MessageQueueBackup, no_prune_annotations},
     controllers::messagequeuebackup::recreated_object::outcome_of,
-    resources::volume_snapshots::{imported_content_name, snapshot_kind, volume_snapshots},
+    resources::volume_snapshot_checks::{imported_content_name, snapshot_kind, volume_snapshots},
 };
 use kube::{
     Api, Resource, ResourceExt,
@@ -147,7 +147,7 @@ fn lasting(entries: &BTreeMap<String, String>) -> BTreeMap<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast::{api::v1alpha1::MessageQueueBackupStatus, resources::backup_restore_outcome::Outcome};
+    use holdfast::{api::v1alpha1::MessageQueueBackupStatus, resources::backup_restore_rerun_guard::Outcome};
 
     use super::*;
 

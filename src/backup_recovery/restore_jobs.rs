@@ -28,7 +28,7 @@ use crate::{
     },
     resources::{
         rendered_object::Object,
-        volume_snapshots::{Source, SourceSnapshot},
+        volume_snapshot_checks::{Source, SourceSnapshot},
     },
 };
 

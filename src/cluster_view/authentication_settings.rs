@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 
 use super::{
     observe::ObservedCluster,
-    shovel_settings::{is_secret_name, of_own_broker},
     validate::invalid,
+    validate_shovel_settings::{is_secret_name, of_own_broker},
 };
 use crate::{
     api::v1alpha1::MessageQueueCluster,

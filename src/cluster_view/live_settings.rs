@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    inherited_metadata::{Metadata, MetadataKeys},
+    custom_labels_and_annotations::{Metadata, MetadataKeys},
     observe::{MemberFacts, ObservedCluster},
     pod_resize::{self, Resizing, Resources},
     validate::{Template, ValidatedCluster},

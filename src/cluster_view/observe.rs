@@ -39,7 +39,7 @@ use crate::{
     reconciler::{
         Context, Error, ErrorContext,
         blocked_reason::Blocker,
-        cache::nodes::{self, NodeFacts},
+        cached_first_attempt::nodes::{self, NodeFacts},
         elapsed,
     },
     resources::ownership::{Version, controller_of},
@@ -52,7 +52,7 @@ mod broker_health;
 pub mod client_tls;
 mod container_failures;
 mod default_user_credentials;
-mod demotions;
+mod demoted_primary_volumes;
 mod lost_volumes;
 mod member_removal;
 mod missing_references;
@@ -288,7 +288,7 @@ pub struct VolumeFacts {
     pub owned: bool,
     /// Is its cluster a standby, or was it one? From an annotation.
     pub of_standby: bool,
-    pub demotions: demotions::Demotions,
+    pub demotions: demoted_primary_volumes::Demotions,
 }
 
 /// The cluster's Secrets. They are read whole, so that they can be written again with the same contents.
@@ -664,7 +664,7 @@ fn volume_facts(volume: &PersistentVolumeClaim) -> VolumeFacts {
         waits_since: waits_since(volume),
         owned: controller_of(&volume.metadata).is_some(),
         of_standby: volume.annotations().contains_key(STANDBY_ANNOTATION),
-        demotions: demotions::Demotions::of(volume),
+        demotions: demoted_primary_volumes::Demotions::of(volume),
     }
 }
 

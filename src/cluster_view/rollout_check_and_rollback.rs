@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    inherited_metadata::Metadata,
+    custom_labels_and_annotations::Metadata,
     live_settings,
     observe::ObservedCluster,
     pod_resize,

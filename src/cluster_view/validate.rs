@@ -21,15 +21,17 @@ use super::{
     authentication_settings::{self, Authentication},
     broker_settings::{self, BrokerSettings},
     certificate_login::{self, CertificateLogin},
+    custom_labels_and_annotations::Metadata,
     deferred_changes::DeferredChanges,
-    detect_copied_volumes, drained_zones,
+    detect_copied_volumes,
     existing_and_desired_members::{self, Members},
-    inherited_metadata::Metadata,
+    fields_needing_upgrade,
     live_settings::Live,
     observe::{MemberFacts, ObservedCluster, ca_name},
     rollout_check_and_rollback::{CanarySection, Rollout},
-    shovel_settings::{self, Shovels},
-    storage_class_change, unsupported_fields,
+    storage_class_change,
+    validate_shovel_settings::{self, Shovels},
+    validate_zone_drain,
     volume_auto_grow::AutoGrowth,
     volume_sizes,
     zone_assignment::{MemberReplacement, MemberZones, Placement},
@@ -273,7 +275,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         blockers.push(Blocker { reason: Reason::CredentialsUnusable, message: problem.to_string() });
     }
     let mut of_template = broker_settings::check(&mqc.spec);
-    of_template.extend(shovel_settings::check(mqc));
+    of_template.extend(validate_shovel_settings::check(mqc));
     of_template.extend(authentication_settings::check(mqc));
     of_template.extend(certificate_login::check(&mqc.spec.listeners));
     let inherited = Metadata::inherited(&mqc.spec, &mut of_template);
@@ -302,7 +304,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             names: mqc.names(),
             ca_name: ca_name(mqc),
             owner: mqc.owner(),
-            unknown_drained_zone: drained_zones::unknown(mqc, &places, observed),
+            unknown_drained_zone: validate_zone_drain::unknown(mqc, &places, observed),
             deferred: DeferredChanges::default(),
             places,
             archives,
@@ -346,9 +348,9 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         }
     };
     blockers.extend(cluster.iter().flat_map(|cluster| zones_without_nodes(cluster, observed)));
-    blockers.extend(cluster.iter().flat_map(|cluster| unsupported_fields::ignored(cluster, observed)));
+    blockers.extend(cluster.iter().flat_map(|cluster| fields_needing_upgrade::ignored(cluster, observed)));
     blockers.extend(cluster.iter().flat_map(|cluster| storage_class_change::check(cluster, observed)));
-    blockers.extend(drained_zones::check(&mqc.spec.placement, observed));
+    blockers.extend(validate_zone_drain::check(&mqc.spec.placement, observed));
     if let Some(problem) = &observed.storage_class_problem {
         blockers.push(Blocker { reason: Reason::StorageClassMissing, message: problem.clone() });
     }

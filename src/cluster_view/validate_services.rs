@@ -1,7 +1,7 @@
 //! Validates the Kubernetes Services that a cluster's spec asks for, and warns if they expose something that the user
 //! probably did not intend.
 
-use super::{inherited_metadata::Metadata, validate::invalid};
+use super::{custom_labels_and_annotations::Metadata, validate::invalid};
 use crate::{
     api::v1alpha1::{AdditionalService, ExtraListener, ListenersSpec, Reason, ServiceType},
     reconciler::{

@@ -8,8 +8,8 @@ use std::{
 };
 
 use super::{
-    drained_zones,
     observe::{MemberFacts, ObservedCluster},
+    validate_zone_drain,
 };
 use crate::api::v1alpha1::{MessageQueueCluster, Names, PlacementSpec, WhenUnsatisfiable};
 
@@ -149,7 +149,7 @@ impl MemberZones {
             (*number, pinned.get(number).cloned().map_or_else(spread, Placement::Zone))
         };
         let next = members.iter().map(next).collect();
-        let drained = match drained_zones::is_none_left(spec, observed.zones.as_ref()) {
+        let drained = match validate_zone_drain::is_none_left(spec, observed.zones.as_ref()) {
             true => Vec::new(),
             false => spec.drain_zones.clone(),
         };

@@ -14,10 +14,10 @@ use crate::{
 
 pub mod applied_cache;
 pub mod blocked_reason;
-pub(crate) mod cache;
+pub(crate) mod cached_first_attempt;
 pub mod conditions;
 mod events;
-pub(crate) mod installed_crds;
+pub(crate) mod outdated_crd_check;
 pub(crate) mod reconcile_state;
 pub(crate) mod runner;
 pub(crate) mod status;

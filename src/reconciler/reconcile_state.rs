@@ -8,8 +8,8 @@ use std::{
 };
 
 use super::{
-    cache::{Caches, SteadyCluster},
-    installed_crds::OutdatedCrds,
+    cached_first_attempt::{Caches, SteadyCluster},
+    outdated_crd_check::OutdatedCrds,
 };
 pub(super) use crate::cluster_view::observe::ClusterHistory;
 use crate::cluster_view::observe::authentication::ApiServerKeys;

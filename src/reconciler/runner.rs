@@ -24,8 +24,8 @@ use tracing::Instrument;
 
 use super::{
     Context, Error, Namespaces,
-    cache::{Coverage, nodes},
-    installed_crds,
+    cached_first_attempt::{Coverage, nodes},
+    outdated_crd_check,
 };
 use crate::api::v1alpha1::CrdSet;
 
@@ -122,7 +122,7 @@ impl Runner {
     /// Adds the check that these CRDs are installed and up to date.
     pub fn with_crds(mut self, sets: &'static [CrdSet]) -> Self {
         let ctx = self.ctx.clone();
-        let watch = async move { installed_crds::watch(&ctx, sets).await };
+        let watch = async move { outdated_crd_check::watch(&ctx, sets).await };
         self.controllers.push(select(watch.boxed(), self.shutdown.clone()).map(drop).boxed());
         self
     }

@@ -4,8 +4,8 @@
 use k8s_openapi::api::core::v1::Secret;
 
 pub(crate) mod kafka_mqtt_credentials;
+pub(crate) mod read_trimmed_values;
 pub(crate) mod repoint_after_namespace_copy;
-pub(crate) mod secret_text;
 
 /// One field of a Secret, as text.
 pub fn text(secret: &Secret, key: &str) -> Option<String> {

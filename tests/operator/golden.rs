@@ -15,7 +15,7 @@ use holdfast::{
     reconciler::Settings,
     resources::{
         rendered_object::Object,
-        volume_snapshots::{Source, SourceSnapshot},
+        volume_snapshot_checks::{Source, SourceSnapshot},
     },
 };
 use k8s_openapi::api::{

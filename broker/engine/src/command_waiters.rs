@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use holdfast_machines::ids::{BootId, QueueId, RaftGroupId, SessionId};
-use holdfast_machines::in_place_restore_requests::RestoreTarget;
+use holdfast_machines::in_place_restore_types::RestoreTarget;
 use holdfast_machines::meta::MetaCommand;
 use holdfast_machines::time::Instant;
 use holdfast_session::ChannelId;

@@ -21,10 +21,10 @@ pub(crate) mod in_process_clients;
 pub(crate) mod kafka_background_jobs;
 pub(crate) mod kafka_job_scheduler;
 pub(crate) mod listener_settings;
+pub(crate) mod outbound_connection_types;
 pub(crate) mod payload_reads;
 pub(crate) mod protocol_adapter_kind;
-pub(crate) mod remote_brokers;
-pub(crate) mod resource_usage;
+pub(crate) mod resource_usage_types;
 
 use std::fmt;
 use std::time::Duration;
@@ -43,8 +43,8 @@ use backup_pin_types::{HoldCommand, HoldResult};
 use certificate_login_policy::CertifiedUser;
 use kafka_background_jobs::{KafkaJob, KafkaJobResult};
 use listener_settings::ListenerClient;
+use outbound_connection_types::{RemoteCommand, RemoteEvent};
 use payload_reads::{PayloadReadJob, PayloadsRead};
-use remote_brokers::{RemoteCommand, RemoteEvent};
 
 /// A frame to another member may be this much longer than the largest message body. The extra space is for the names
 /// and properties of the message, and for smaller messages in the same frame.
@@ -119,7 +119,7 @@ pub enum Input {
     /// The driver reports this about once a second.
     Memory(Memory),
     /// The driver reports this once a second. Without it, the member is never found slow.
-    Usage(resource_usage::ResourceUsage),
+    Usage(resource_usage_types::ResourceUsage),
     /// No further write becomes durable. The member answers with [`Output::Exit`].
     WriteFailed { error: String },
 

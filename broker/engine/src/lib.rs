@@ -79,9 +79,9 @@ pub use io::in_process_clients::{InProcessClient, Move, Purpose};
 pub use io::kafka_background_jobs::{ClientJob, KafkaJob, KafkaJobResult};
 pub use io::kafka_job_scheduler::KafkaJobScheduler;
 pub use io::listener_settings::{ClientIdRule, Listener, ListenerClient, OfflineRules, Protocol};
+pub use io::outbound_connection_types::{RemoteCommand, RemoteEvent, RemoteId};
 pub use io::payload_reads::{PayloadReadJob, PayloadsRead};
-pub use io::remote_brokers::{RemoteCommand, RemoteEvent, RemoteId};
-pub use io::resource_usage::ResourceUsage;
+pub use io::resource_usage_types::ResourceUsage;
 pub use io::{
     AWAITED_FOR, AdminRequestId, ConnId, Event, FRAME_OVERHEAD_BYTES, Input, LinkId, LinkOrigin, Memory, Output,
     PasswordToken, Severity,

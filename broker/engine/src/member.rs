@@ -5,7 +5,7 @@
 
 mod background_work_limit;
 pub(crate) mod bytes_sent_to_peers;
-mod delivery_references;
+mod delivery_by_reference;
 mod input_budget;
 mod leadership;
 pub(crate) mod lease_test_hooks;

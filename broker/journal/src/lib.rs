@@ -26,7 +26,7 @@
 //! | `maintenance` | Background work, which commits do not wait for: freeing space, checkpoints, scrubbing. |
 //! | `format` | The bytes of the journal's files. |
 //! | `disk` | The volume that the journal is on. |
-//! | `indexes` | Compact collections of Raft indexes. A journal may have many millions of records. |
+//! | `compact_index_collections` | Compact collections of Raft indexes. A journal may have many millions of records. |
 //!
 //! Invariants, each with the module that keeps it:
 //! - A batch starts on a block of its own, so a torn write cannot damage an older batch ([`writer`](Journal)).
@@ -46,10 +46,10 @@
 //!   (`segment_reuse`).
 //! - The files of a hold stay readable as they were, even if the journal changes or removes its own (`backup_file_pinning`).
 
+mod compact_index_collections;
 mod disk;
 pub mod filesystem_conformance;
 mod format;
-mod indexes;
 mod maintenance;
 mod reading;
 mod recovery;
@@ -60,7 +60,7 @@ mod writing;
 
 pub use disk::backup_file_pinning::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
 pub use disk::filesystem::{DiskSpace, FileSystem, RealFileSystem, StoredFile};
-pub use maintenance::task::{CompletedTask, MaintenanceTask};
+pub use maintenance::background_tasks::{CompletedTask, MaintenanceTask};
 pub use reading::reader::{EntryReader, JournalReader, ReadError};
 pub use reading::type_erased_reader::AnyReader;
 pub use recovery::inspection::{Inspection, InspectionDepth, SegmentReport, inspect, inspect_with_reader};

@@ -1,9 +1,9 @@
-//! Counts the steps in [large maps](crate::indexes::large_map_alias), at one and ten times a size.
+//! Counts the steps in [large maps](crate::compact_index_collections::large_map_alias), at one and ten times a size.
 
+use crate::compact_index_collections::large_map_alias::steps_of;
+use crate::compact_index_collections::range_set::RangeSet;
 use crate::filesystem_conformance::{recount, run_task, small_config, test_key};
 use crate::format::record::{Kind, bare_record, indexes_record};
-use crate::indexes::large_map_alias::steps_of;
-use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::Accounting;
 use crate::recovery::replay::Replay;
 use crate::{Batch, BatchId, Journal, JournalConfig, Location, Op, RealFileSystem};

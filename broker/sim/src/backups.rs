@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_engine::admin::AdminAction;
 use holdfast_engine::backup::{BarrierRequest, Manifest, MemberEntry};
 use holdfast_journal::{FileSystem, HoldingFileSystem, StoredFile};
-use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
+use holdfast_recovery::journal_file_holds::{MANIFEST, contents, read_file, verify};
 use holdfast_recovery::restore::HoldCopy;
 
 use crate::Violation;

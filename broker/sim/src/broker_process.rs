@@ -16,7 +16,7 @@ use holdfast_journal::{
 use holdfast_machines::ids::{BootId, RaftGroupId};
 use holdfast_machines::time::Instant;
 use holdfast_machines::{Machine, MachineVersion};
-use holdfast_recovery::holds::ChecksumCache;
+use holdfast_recovery::journal_file_holds::ChecksumCache;
 use holdfast_replica::HostConfig;
 
 use crate::Violation;

@@ -7,7 +7,7 @@
 use crate::Violation;
 use crate::broker_process::Process;
 use crate::client::Role;
-use crate::diverged_replicas::{is_whole, pass, until};
+use crate::diverged_disks_scenario::{is_whole, pass, until};
 use crate::mutants::Mutation;
 use crate::rng::Rng;
 use crate::run::{Failure, Summary, Watch, bootstrap, compare, in_world, judge, settle};

@@ -12,7 +12,7 @@ use crate::mutants::Mutation;
 use crate::rng::Rng;
 use crate::run::{Failure, Summary, Watch};
 use crate::run_plan::PlanSubset;
-use crate::{backups, cloned_disks, diverged_replicas, quotas, raft_only};
+use crate::{backups, cloned_disks, diverged_disks_scenario, quotas, raft_only};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DynamicProfile {
@@ -59,7 +59,7 @@ impl DynamicProfile {
         let outcome = match self {
             Self::Members(kind) => membership::run_seed(kind, seed, mutation, &mut rngs, live),
             Self::Backups => backups::run_seed(seed, mutation, &mut rngs, live),
-            Self::Diverged => diverged_replicas::run_seed(seed, mutation, live),
+            Self::Diverged => diverged_disks_scenario::run_seed(seed, mutation, live),
             Self::Copies => cloned_disks::run_seed(seed, mutation, live),
             Self::Quotas => quotas::run_seed(seed, mutation, live),
             Self::Replicas => raft_only::run_dynamic(seed, mutation, &mut rngs, live.is_some()),

@@ -9,7 +9,7 @@ use holdfast_machines::meta::ApplyTo;
 
 use crate::Violation;
 use crate::client::{JMS_QUEUE, Role};
-use crate::diverged_replicas::until;
+use crate::diverged_disks_scenario::until;
 use crate::run::settle;
 use crate::shovels::policy;
 use crate::world::World;

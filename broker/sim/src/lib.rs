@@ -34,7 +34,7 @@
 //! | `restore_into_new_cluster` | a new cluster that is built from a backup, and whose messages are consumed |
 //! | `restore_in_place` | a virtual host that is restored into that cluster, while its TTLs and delays end |
 //! | `cloned_disks` | copies of the disks that run beside their originals |
-//! | `diverged_replicas` | a cluster that starts from disks which were copied at different times |
+//! | `diverged_disks_scenario` | a cluster that starts from disks which were copied at different times |
 //! | `mutants` | planted bugs that the simulator must find |
 //! | `fail_on_broker_assertion` | fails a run in which an assertion of the broker is violated |
 //! | `silence_expected_panics` | which panics a run expects, and does not print |
@@ -49,7 +49,7 @@ pub mod broker_process;
 pub mod client;
 pub mod cloned_disks;
 pub mod disk;
-pub mod diverged_replicas;
+pub mod diverged_disks_scenario;
 pub mod dynamic_faults;
 mod fail_on_broker_assertion;
 pub mod fault_injection;

@@ -8,7 +8,7 @@
 use crate::Violation;
 use crate::client::{Client, MQTT_QUEUES, Role};
 use crate::disk::SimDisk;
-use crate::diverged_replicas::{pass, until};
+use crate::diverged_disks_scenario::{pass, until};
 use crate::restore_into_new_cluster::{bootstrap_disk, new_cluster};
 use crate::rng::Rng;
 use crate::run::{judge, settle, wait_until_ready};

@@ -11,7 +11,7 @@ use holdfast_machines::meta::{Limits, Quotas};
 
 use crate::Violation;
 use crate::client::Role;
-use crate::diverged_replicas::{is_whole, pass, until};
+use crate::diverged_disks_scenario::{is_whole, pass, until};
 use crate::model_clients::{JOBS, Program};
 use crate::mutants::Mutation;
 use crate::rng::Rng;

@@ -7,7 +7,7 @@ use holdfast_engine::admin::{AdminAction, ImportedObject, ManagementAction};
 use holdfast_machines::codec::Message;
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::RaftGroupId;
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{Binding, Destination};
 
 use crate::Violation;

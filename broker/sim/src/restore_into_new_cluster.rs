@@ -11,7 +11,7 @@ use holdfast_engine::member_identity::MemberUuid;
 use holdfast_journal::{FileSystem, HoldingFileSystem, Journal, JournalConfig, StoredFile};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::meta::ExpectedMember;
-use holdfast_recovery::holds::{MANIFEST, contents, read_file};
+use holdfast_recovery::journal_file_holds::{MANIFEST, contents, read_file};
 use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, build, check};
 
 use crate::Violation;

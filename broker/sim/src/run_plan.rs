@@ -382,7 +382,7 @@ fn clients(rng: &mut Rng, seed: u64) -> Plan {
     let has_dead_letters = rng.chance(30);
     let mut clients = vec![exact(Program::Owner), exact(Program::Owner)];
     if has_dead_letters {
-        clients.push(exact(Program::Mourner));
+        clients.push(exact(Program::DeadLetterChecker));
     } else {
         clients.extend([Program::Binder, Program::Router, Program::Router, Program::Router].map(exact));
     }

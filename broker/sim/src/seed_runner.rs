@@ -63,7 +63,7 @@ impl Outcome {
 
     #[must_use]
     pub fn is_repaired_in_place(&self) -> bool {
-        let (repaired, copied) = (self.sum(|one| one.repairs.repaired), self.sum(|one| one.repairs.copied_again));
+        let (repaired, copied) = (self.sum(|one| one.repairs.repaired), self.sum(|one| one.repairs.copied_anew));
         let is_good = repaired * 100 >= (repaired + copied) * Self::MIN_REPAIRED_PERCENT && repaired > 0;
         if !is_good {
             println!("sim: {repaired} replicas were repaired in place and {copied} copied anew");
@@ -205,7 +205,7 @@ fn report(outcome: &Outcome, name: &str) {
         ("found_damaged", outcome.sum(|summary| summary.repairs.found)),
         ("repaired", outcome.sum(|summary| summary.repairs.repaired)),
         ("repacked_bytes", outcome.sum(|summary| summary.repairs.repacked_bytes)),
-        ("copied_anew", outcome.sum(|summary| summary.repairs.copied_again)),
+        ("copied_anew", outcome.sum(|summary| summary.repairs.copied_anew)),
     ];
     let words: Vec<String> = stats.iter().map(|(name, value)| format!("{value} {}", name.replace('_', " "))).collect();
     println!("{name}: {:.1} s: {}", outcome.seconds, words.join(", "));

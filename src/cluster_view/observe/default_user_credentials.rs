@@ -10,7 +10,7 @@ use crate::{
     broker_admin::Credentials,
     reconciler::{Context, Error, ErrorContext},
     resources::ownership::controller_of,
-    secrets::secret_text::{LONGEST_NAME, LONGEST_PASSWORD, NotOneLine, one_line},
+    secrets::read_trimmed_values::{LONGEST_NAME, LONGEST_PASSWORD, NotOneLine, one_line},
 };
 
 /// Why the Secret of `spec.defaultUser` gives no credentials.

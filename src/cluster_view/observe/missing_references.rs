@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
 use serde_json::Value;
 
-use super::super::shovel_settings;
+use super::super::validate_shovel_settings;
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterSpec},
     reconciler::{Context, Error, ErrorContext},
@@ -69,7 +69,9 @@ pub(super) async fn missing_for_links(ctx: &Context, mqc: &MessageQueueCluster) 
     }
     let (namespace, mut missing) = (mqc.namespace_or_default(), Vec::new());
     // The operator writes the connection Secret before any pod.
-    for name in shovel_settings::needed_secrets(&mqc.spec).into_iter().filter(|name| *name != mqc.connection_secret()) {
+    for name in
+        validate_shovel_settings::needed_secrets(&mqc.spec).into_iter().filter(|name| *name != mqc.connection_secret())
+    {
         if read_keys(ctx, &namespace, Kind::Secret, name).await?.is_none() {
             missing.push(format!("Secret {name} (shovels.secretNames) does not exist"));
         }

@@ -18,7 +18,7 @@ use crate::{
         RESTARTED_AT_ANNOTATION, RequestKind, RequestStatus,
     },
     broker_admin::Queue,
-    reconciler::{Context, elapsed, installed_crds},
+    reconciler::{Context, elapsed, outdated_crd_check},
 };
 
 mod validation;
@@ -98,7 +98,7 @@ pub(super) async fn observe(
     }
     if facts.has_new {
         let status = Box::new(MessageQueueClusterStatus { requests: facts.status.clone(), ..mqc.status_or_default() });
-        if installed_crds::lacks_field_of(ctx, mqc, &status).await {
+        if outdated_crd_check::lacks_field_of(ctx, mqc, &status).await {
             facts = RequestFacts { awaits_crd: true, ..RequestFacts::default() };
         }
     }

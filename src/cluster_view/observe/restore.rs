@@ -14,7 +14,7 @@ use crate::{
     reconciler::{Context, Error, blocked_reason::Blocker},
     resources::{
         jobs::observe::{LoaderFacts, loaders},
-        volume_snapshots::{self, BackupSnapshots, Source},
+        volume_snapshot_checks::{self, BackupSnapshots, Source},
     },
 };
 
@@ -82,7 +82,7 @@ async fn archive(
     from: &RecoverySource,
 ) -> Result<Option<ArchiveRecovery>, Error> {
     let Some(backup) = &from.backup else { return Ok(from.archive.clone()) };
-    let backup = volume_snapshots::archived(ctx, &mqc.namespace_or_default(), &backup.name).await?;
+    let backup = volume_snapshot_checks::archived(ctx, &mqc.namespace_or_default(), &backup.name).await?;
     Ok(backup.map(|backup| ArchiveRecovery {
         store: backup.store,
         encryption: backup.encryption,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::{
-    super::{drained_zones, existing_and_desired_members, zone_assignment},
+    super::{existing_and_desired_members, validate_zone_drain, zone_assignment},
     MemberFacts, ObservedCluster, nodes,
 };
 use crate::{
@@ -46,7 +46,7 @@ pub(super) async fn observe(
         |member: &MemberFacts| member.has_volume() && member.pod.as_ref().is_none_or(|pod| pod.unschedulable.is_none());
     let members = existing_and_desired_members::possible(mqc, observed);
     let have_places = members.iter().all(|number| observed.members.get(number).is_some_and(has_place));
-    if have_places && !drained_zones::need_nodes(mqc, observed) {
+    if have_places && !validate_zone_drain::need_nodes(mqc, observed) {
         return None;
     }
     let spec = &mqc.spec.placement;

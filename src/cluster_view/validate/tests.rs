@@ -161,7 +161,7 @@ fn zones_to_drain_must_exist_and_leave_another_one() {
         assert!(said.concat().contains(expected), "{what}: {said:?}");
         let places = found.cluster.expect("it goes on").places;
         assert_eq!((0..3).any(|number| places.is_drained(number)), is_drained, "{what}");
-        let emptied = drained_zones::emptied(&mqc.status_or_default(), &places, &observed);
+        let emptied = validate_zone_drain::emptied(&mqc.status_or_default(), &places, &observed);
         assert_eq!(emptied.concat(), if drained == ["zone-0"] { "zone-0" } else { "" }, "{what}");
     }
 }

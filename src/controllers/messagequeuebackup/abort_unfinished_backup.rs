@@ -16,7 +16,7 @@ use crate::{
     api::v1alpha1::{MessageQueueBackup, MessageQueueCluster, Reason, UNFINISHED_FINALIZER},
     backup_recovery::find_archive_writer::{ArchiveWriter, LeaderLookup},
     reconciler::{Context, Error, ErrorContext, elapsed, status::publish_event},
-    resources::{backup_restore_outcome::is_copied_backup, finalizer},
+    resources::{backup_restore_rerun_guard::is_copied_backup, finalizer},
 };
 
 /// How long the release is retried after the backup was deleted. While the object exists, there is no limit.

@@ -26,7 +26,7 @@ use crate::{
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
         finalizer,
-        volume_snapshots::{member_selection, volume_snapshots},
+        volume_snapshot_checks::{member_selection, volume_snapshots},
     },
 };
 

@@ -21,7 +21,7 @@ use crate::{
         conditions::{ConditionState, ConditionStatus, merged},
         status::{publish_event, write_status},
     },
-    resources::volume_snapshots::gone,
+    resources::volume_snapshot_checks::gone,
 };
 
 /// Time between two checks of a complete backup. Its schedule also checks the snapshots before it deletes any backup.

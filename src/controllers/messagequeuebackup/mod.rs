@@ -12,7 +12,7 @@ use kube::runtime::controller::Action;
 use crate::{
     api::v1alpha1::{BackupPhase, MessageQueueBackup},
     reconciler::{Context, Error},
-    resources::backup_restore_outcome,
+    resources::backup_restore_rerun_guard,
 };
 
 mod abort_unfinished_backup;
@@ -34,7 +34,7 @@ mod watch;
 pub async fn reconcile(backup: Arc<MessageQueueBackup>, ctx: Arc<Context>) -> Result<Action, Error> {
     let Some(backup) = ctx.refetch(&*backup).await? else { return Ok(Action::await_change()) };
     let next = advance(backup.clone(), ctx.clone()).await;
-    backup_restore_outcome::record(&ctx, &backup).await.and(next)
+    backup_restore_rerun_guard::record(&ctx, &backup).await.and(next)
 }
 
 async fn advance(backup: MessageQueueBackup, ctx: Arc<Context>) -> Result<Action, Error> {

@@ -21,8 +21,8 @@ use crate::{
     cluster_view::observe::brokers_of,
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
-        backup_restore_outcome::is_copied_backup,
-        volume_snapshots::{snapshot_kind, volume_snapshots},
+        backup_restore_rerun_guard::is_copied_backup,
+        volume_snapshot_checks::{snapshot_kind, volume_snapshots},
     },
 };
 

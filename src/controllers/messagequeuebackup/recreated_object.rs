@@ -25,8 +25,8 @@ use crate::{
         status::write_status,
     },
     resources::{
-        backup_restore_outcome::{self, OUTCOME_ANNOTATION, Outcome, RunsOnce, ended, of_copy},
-        volume_snapshots::BackupSnapshots,
+        backup_restore_rerun_guard::{self, OUTCOME_ANNOTATION, Outcome, RunsOnce, ended, of_copy},
+        volume_snapshot_checks::BackupSnapshots,
     },
 };
 
@@ -46,7 +46,8 @@ impl RunsOnce for MessageQueueBackup {
         let status = self.status_or_default();
         let has_begun = status.attempt > 0 || status.phase.is_finished();
         if has_begun
-            && !(backup_restore_outcome::is_copied_backup(self) && self.annotations().contains_key(OUTCOME_ANNOTATION))
+            && !(backup_restore_rerun_guard::is_copied_backup(self)
+                && self.annotations().contains_key(OUTCOME_ANNOTATION))
         {
             due.extend([outcome_of(self).annotation()]);
         }
@@ -79,10 +80,10 @@ pub async fn restore_status(
     // An export may be applied over a newer backup of the same name.
     let completed_at = original.as_ref().ok().and_then(|original| original.result.completed_at.as_ref());
     let is_of_other_data = completed_at.is_some() && completed_at != before.completed_at.as_ref();
-    if (is_settled && !is_of_other_data) || !backup_restore_outcome::is_copied_backup(backup) {
+    if (is_settled && !is_of_other_data) || !backup_restore_rerun_guard::is_copied_backup(backup) {
         return Ok(None);
     }
-    if !backup_restore_outcome::is_ours(ctx, backup).await? {
+    if !backup_restore_rerun_guard::is_ours(ctx, backup).await? {
         return Ok(Some(Action::await_change()));
     }
     let mut status = original.as_ref().map(|original| inherited(backup, original, now)).unwrap_or_default();

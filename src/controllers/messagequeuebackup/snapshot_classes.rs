@@ -13,7 +13,7 @@ use kube::{
 use crate::{
     api::v1alpha1::{LEFT_ANNOTATION, MessageQueueBackup, Names, Reason, SnapshotMembers},
     reconciler::{Error, ErrorContext, blocked_reason::Blocker},
-    resources::volume_snapshots::{member_selection::COPIES, snapshot_kind},
+    resources::volume_snapshot_checks::{member_selection::COPIES, snapshot_kind},
 };
 
 const DEFAULT_ANNOTATION: &str = "snapshot.storage.kubernetes.io/is-default-class";

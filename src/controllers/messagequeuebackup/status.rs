@@ -24,7 +24,7 @@ use crate::{
         conditions::{ConditionState, ConditionStatus, merged},
         status::{publish_event, write_status},
     },
-    resources::{backup_restore_outcome::of_copy, volume_snapshots::member_selection},
+    resources::{backup_restore_rerun_guard::of_copy, volume_snapshot_checks::member_selection},
 };
 
 /// Writes the status if it changed, and publishes Events.

@@ -24,7 +24,7 @@ use crate::{
         Context, DEFAULT_CONTROLLER_NAME, Error, ErrorContext, elapsed,
         status::{publish_event, write_status},
     },
-    resources::{jobs::observe::BLANK, volume_snapshots::existing_class},
+    resources::{jobs::observe::BLANK, volume_snapshot_checks::existing_class},
 };
 
 /// Time between two checks of the verifying cluster.

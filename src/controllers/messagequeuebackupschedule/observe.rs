@@ -13,7 +13,8 @@ use crate::{
     broker_admin::Endpoint,
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
-        backup_restore_outcome::is_copied_backup, finalizer, jobs::observe::lacks_manifest, volume_snapshots::gone,
+        backup_restore_rerun_guard::is_copied_backup, finalizer, jobs::observe::lacks_manifest,
+        volume_snapshot_checks::gone,
     },
 };
 

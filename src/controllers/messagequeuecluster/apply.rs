@@ -39,7 +39,7 @@ use crate::{
 
 mod live_updates;
 mod objects;
-mod rollout_restart_baseline;
+mod restart_annotation_baseline;
 
 use objects::Written;
 
@@ -113,7 +113,7 @@ pub async fn apply(
         let written = objects::write(ctx, mqc, observed, &children, &mut outcome).await?;
         outcome.applied = written.failed_claims.is_empty() && written.failed_secrets.is_empty();
         outcome.check(prune::delete(ctx, mqc, validation.cluster.as_ref(), observed).await);
-        let marked = rollout_restart_baseline::mark(ctx, &mqc.names(), observed, &outcome.written_members).await;
+        let marked = restart_annotation_baseline::mark(ctx, &mqc.names(), observed, &outcome.written_members).await;
         outcome.check(marked);
         let connection =
             children.shared.iter().find(|it| it.resource.kind == "Secret" && it.name == mqc.connection_secret());

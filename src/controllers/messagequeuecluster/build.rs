@@ -24,11 +24,11 @@ use crate::{
     resources::rendered_object::Object,
 };
 
-mod client_ca_bundle;
 mod live_updates;
 mod pod_spec;
 mod restore_jobs;
 mod secrets;
+mod server_ca_bundle;
 mod services_and_policies;
 mod stateful_set;
 mod volume_claim_metadata;

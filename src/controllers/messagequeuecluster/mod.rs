@@ -7,7 +7,7 @@ use kube::runtime::controller::Action;
 
 use crate::{
     api::v1alpha1::MessageQueueCluster,
-    cluster_view::{archive_settings, drained_zones, observe, storage_class_change, validate, volume_sizes},
+    cluster_view::{archive_settings, observe, storage_class_change, validate, validate_zone_drain, volume_sizes},
     reconciler::{Context, Error},
 };
 

@@ -7,7 +7,7 @@
 use super::observe::ObservedCluster;
 use crate::{
     api::v1alpha1::{MessageQueueCluster, MessageQueueClusterStatus, PodIds},
-    reconciler::{Context, Error, ErrorContext, installed_crds, status::write_status},
+    reconciler::{Context, Error, ErrorContext, outdated_crd_check, status::write_status},
 };
 
 /// The API group of security context constraints.
@@ -24,7 +24,7 @@ pub async fn record_pod_ids(
     if is_undecided(mqc, observed) && is_openshift(ctx).await? {
         let status = MessageQueueClusterStatus { pod_ids: Some(PodIds::Platform), ..mqc.status_or_default() };
         // With the CRD of an earlier release, the cluster gets that release's default.
-        if !installed_crds::lacks_field_of(ctx, mqc, &status).await {
+        if !outdated_crd_check::lacks_field_of(ctx, mqc, &status).await {
             write_status(ctx, mqc, &status).await?;
             mqc.status = Some(status);
         }

@@ -12,11 +12,12 @@ use kube::{
 
 use super::{
     apply::ApplyOutcome,
-    default_user, diverged_replicas, drained_zones,
+    default_user, diverged_replicas,
     observe::{MemberFacts, ObservedCluster},
     paused_shovel_federation,
     plan::{BootstrapGuard, ClusterPlan, RebalanceStep, RemovalStep, canary_rollout},
     validate::{ValidatedCluster, Validation},
+    validate_zone_drain,
 };
 use crate::{
     api::v1alpha1::{
@@ -28,7 +29,7 @@ use crate::{
         Context, Error,
         blocked_reason::Blocker,
         conditions::merged,
-        elapsed, installed_crds,
+        elapsed, outdated_crd_check,
         status::{event, publish, write_status},
     },
 };
@@ -84,7 +85,7 @@ pub async fn report(
     });
     let before = mqc.status_or_default();
     let mut after = next(mqc, validation, observed, plan, outcome, &done, now);
-    let of_requests = observed.requests.awaits_crd.then(installed_crds::warning_about_requests);
+    let of_requests = observed.requests.awaits_crd.then(outdated_crd_check::warning_about_requests);
     let of_crds =
         ctx.memory.outdated_crds.warning().or(of_requests).map(|warning| (ConditionType::CRDsOutdated, warning));
     after.conditions.extend(merged(&before.conditions, Vec::from_iter(of_crds), mqc.metadata.generation, now));
@@ -203,7 +204,7 @@ pub fn next(
             member
         };
         status.members = cluster.members.iter().map(member).collect();
-        status.drained_zones = drained_zones::emptied(&mqc.status_or_default(), &cluster.places, observed);
+        status.drained_zones = validate_zone_drain::emptied(&mqc.status_or_default(), &cluster.places, observed);
     }
     if let Some(cluster) = cluster {
         status.archive = archives::archive(status.archive.take(), cluster, observed, plan);

@@ -29,7 +29,7 @@ use crate::{
     api::v1alpha1::{APP_NAME, MANAGER, MessageQueueCluster},
     reconciler::{
         Context, Error, Namespaces,
-        cache::{Coverage, cached_first},
+        cached_first_attempt::{Coverage, cached_first},
         runner::{Kind, PAGE},
     },
 };

@@ -23,11 +23,11 @@ use crate::{
         runner::Kind,
         status::{publish_event, write_status},
     },
-    resources::backup_restore_outcome,
+    resources::backup_restore_rerun_guard,
 };
 
 pub mod plan;
-mod recreated_object;
+mod prevent_rerun;
 mod status;
 
 use plan::{Situation, Step};
@@ -51,7 +51,7 @@ impl Kind for MessageQueueRecovery {
 pub async fn reconcile(recovery: Arc<MessageQueueRecovery>, ctx: Arc<Context>) -> Result<Action, Error> {
     let Some(recovery) = ctx.refetch(&*recovery).await? else { return Ok(Action::await_change()) };
     let next = advance(recovery.clone(), ctx.clone()).await;
-    backup_restore_outcome::record(&ctx, &recovery).await.and(next)
+    backup_restore_rerun_guard::record(&ctx, &recovery).await.and(next)
 }
 
 async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Action, Error> {
@@ -61,7 +61,7 @@ async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Ac
         return Ok(Action::await_change());
     }
     let now = (ctx.clock)();
-    if recreated_object::restore_status(&ctx, &recovery, now).await? {
+    if prevent_rerun::restore_status(&ctx, &recovery, now).await? {
         return Ok(Action::await_change());
     }
     let Some((situation, observed)) = look(&ctx, &recovery, now).await? else { return Ok(Action::await_change()) };

@@ -17,7 +17,7 @@ use crate::{
     },
     cluster_view::validate::ValidatedCluster,
     pods::archive_mounts::{Access, MountedArchive},
-    resources::{rendered_object::Object, volume_snapshots::Source},
+    resources::{rendered_object::Object, volume_snapshot_checks::Source},
 };
 
 /// `app.kubernetes.io/component` of the Jobs.
@@ -42,8 +42,8 @@ pub fn loader(
         args.push(format!("--copies={}", copies.join(",")));
     }
     let name = loader_name(restore, readings, reading);
-    let errand = broker_job(restore, cluster, name, restore.controller_owner_ref(&()), args);
-    Some(job(cluster, BrokerJob { reads: Some((source, snapshot)), expires: false, ..errand }))
+    let defaults = broker_job(restore, cluster, name, restore.controller_owner_ref(&()), args);
+    Some(job(cluster, BrokerJob { reads: Some((source, snapshot)), expires: false, ..defaults }))
 }
 
 /// The Job that reads an archive. The brokers remember the point of the restore's first run under its id, so a repeated
@@ -67,9 +67,9 @@ pub fn archive_reader(
     // A MessageQueueBackup has queues behind only if its own `allowPartial` accepted that.
     args.extend((asked.allow_partial || from.backup.is_some()).then(|| "--allow-partial".to_owned()));
     args.extend(admin_args(&cluster.names, &cluster.members));
-    let errand = broker_job(restore, cluster, name.to_owned(), restore.controller_owner_ref(&()), args);
+    let defaults = broker_job(restore, cluster, name.to_owned(), restore.controller_owner_ref(&()), args);
     let scratch = Scratch { size: from.scratch_size.as_deref(), storage_class: from.storage_class_name.as_deref() };
-    archive::job(cluster, BrokerJob { expires: false, ..errand }, &source, scratch)
+    archive::job(cluster, BrokerJob { expires: false, ..defaults }, &source, scratch)
 }
 
 /// The command, with the arguments that are the same for snapshots and archives.

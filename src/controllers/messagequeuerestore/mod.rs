@@ -11,7 +11,7 @@ use kube::runtime::controller::Action;
 use crate::{
     api::v1alpha1::{MessageQueueRestore, RestorePhase},
     reconciler::{Context, Error},
-    resources::backup_restore_outcome,
+    resources::backup_restore_rerun_guard,
 };
 
 mod apply;
@@ -27,7 +27,7 @@ mod watch;
 pub async fn reconcile(restore: Arc<MessageQueueRestore>, ctx: Arc<Context>) -> Result<Action, Error> {
     let Some(restore) = ctx.refetch(&*restore).await? else { return Ok(Action::await_change()) };
     let next = advance(restore.clone(), ctx.clone()).await;
-    backup_restore_outcome::record(&ctx, &restore).await.and(next)
+    backup_restore_rerun_guard::record(&ctx, &restore).await.and(next)
 }
 
 async fn advance(restore: MessageQueueRestore, ctx: Arc<Context>) -> Result<Action, Error> {

@@ -20,11 +20,11 @@ use crate::{
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
         jobs::observe::{Loaders, loaders},
-        volume_snapshots::BackupSnapshots,
+        volume_snapshot_checks::BackupSnapshots,
     },
 };
 
-mod archive;
+mod find_source_archive;
 
 #[derive(Clone, Debug)]
 pub struct ObservedRestore {
@@ -62,7 +62,7 @@ pub async fn observe(
     // The clean-up needs no backup, and must not fail because of one.
     let status = restore.status_or_default();
     let archive = match status.phase {
-        RestorePhase::Pending => archive::find(ctx, restore, found.as_ref()).await?,
+        RestorePhase::Pending => find_source_archive::find(ctx, restore, found.as_ref()).await?,
         _ => None,
     };
     let reads = matches!(status.phase, RestorePhase::Pending | RestorePhase::Restoring)

@@ -22,7 +22,7 @@ use crate::{
     reconciler::{blocked_reason::Blocker, elapsed},
     resources::{
         jobs::observe::{LoaderFacts, TOO_OLD},
-        volume_snapshots::{
+        volume_snapshot_checks::{
             BackupSnapshots,
             member_selection::{among, cover},
         },

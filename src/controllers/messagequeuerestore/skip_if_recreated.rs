@@ -18,7 +18,7 @@ use crate::{
         conditions::{ConditionState, ConditionStatus, merged},
         status::write_status,
     },
-    resources::backup_restore_outcome::{OUTCOME_ANNOTATION, Outcome, RunsOnce, ended, is_ours, of_copy},
+    resources::backup_restore_rerun_guard::{OUTCOME_ANNOTATION, Outcome, RunsOnce, ended, is_ours, of_copy},
 };
 
 #[derive(Serialize, Deserialize)]

@@ -16,7 +16,7 @@ use crate::{
         Context, Error,
         blocked_reason::Blocker,
         conditions::{ConditionState, ConditionStatus, merged},
-        installed_crds::is_undeclared_field,
+        outdated_crd_check::is_undeclared_field,
         status::{publish_event, write_status},
     },
 };

@@ -15,7 +15,9 @@ use serde_json::json;
 use super::{
     Pass, SOON,
     compact_resource::{Stage, TopologyResource},
-    kinds::{Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, limits::WITH_QUOTAS, path},
+    kinds::{
+        Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, limits_conversion::WITH_QUOTAS, path,
+    },
     locked,
     management_client::{Cluster, Listings},
     operator_users,

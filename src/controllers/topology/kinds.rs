@@ -22,11 +22,11 @@ use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, SecretTemplate, T
 
 mod bindings;
 mod broker_object_lists;
+mod check_restrictions_applied;
 mod comparison;
 mod exchanges;
 mod invalid_spec;
-pub(super) mod limits;
-mod limits_and_topic_permissions;
+pub(super) mod limits_conversion;
 mod management_request;
 mod passwords;
 mod permissions;
@@ -42,9 +42,9 @@ mod users;
 mod vhosts;
 
 pub use broker_object_lists::{Key, Listed, Listing};
+pub use check_restrictions_applied::Restriction;
 pub use comparison::Comparison;
 pub use invalid_spec::{InvalidSpec, UriProblem};
-pub use limits_and_topic_permissions::Restriction;
 pub use management_request::{Request, path};
 pub use passwords::{Imported, Password};
 pub use routes_still_in_use::Routes;

@@ -19,7 +19,7 @@ use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, Reason},
     backup_recovery::find_archive_writer::not_primary,
     broker_admin::{AdminError, Credentials, Endpoint, ManagementRequest},
-    cluster_view::{authentication_settings, observe::brokers_of, shovel_settings},
+    cluster_view::{authentication_settings, observe::brokers_of, validate_shovel_settings},
     reconciler::{Context, Error, ErrorContext, Namespaces, blocked_reason::Blocker},
 };
 
@@ -124,8 +124,9 @@ impl Availability {
         ) else {
             return down(Reason::ClusterNotAvailable, "does not serve");
         };
-        let old =
-            observed.health().find(|(_, health)| !health.features.iter().any(|it| it == shovel_settings::FEATURE));
+        let old = observed
+            .health()
+            .find(|(_, health)| !health.features.iter().any(|it| it == validate_shovel_settings::FEATURE));
         let given = status.binding.as_ref().and_then(|binding| binding.username.clone());
         Ok(Self::Up(Box::new(Cluster {
             default_users: given.into_iter().chain([user.name]).collect(),

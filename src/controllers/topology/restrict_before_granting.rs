@@ -10,7 +10,7 @@ use super::{
     Pass, SOON,
     compact_resource::{Stage, TopologyResource},
     delete::{self, PendingDeletion},
-    kinds::{Comparison, Inputs, Listed, Listing, Restriction, limits},
+    kinds::{Comparison, Inputs, Listed, Listing, Restriction, limits_conversion},
     management_client::{Cluster, Listings},
     operator_users,
     ownership_rules::{self, OwnershipClaim},
@@ -69,8 +69,10 @@ fn of_vhosts<'a>(pass: &'a Pass, cluster: &Cluster, listed: &Listed) -> Vec<Unap
         );
     }
     for vhost in of_teams {
-        let restriction =
-            Restriction::of_vhost(vhost, limits::of_vhost(None, team_vhost_limits::of(cluster, vhost, listed)));
+        let restriction = Restriction::of_vhost(
+            vhost,
+            limits_conversion::of_vhost(None, team_vhost_limits::of(cluster, vhost, listed)),
+        );
         all.extend(restriction.map(|restriction| Unapplied { restriction, object: None }));
     }
     all

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     Pass,
     compact_resource::{ClusterName, Stage},
-    kinds::{Key, Listed, Listing, Request, limits, path},
+    kinds::{Key, Listed, Listing, Request, limits_conversion, path},
     management_client::{Cluster, Listings},
 };
 use crate::{
@@ -46,7 +46,7 @@ pub(super) async fn may_exist(ctx: &Context, ClusterName { namespace, name }: &C
 }
 
 pub(super) async fn reconcile(pass: &Pass<'_>, cluster: &Cluster, listings: &mut Listings) -> Result<(), Error> {
-    if cluster.machine_version < limits::WITH_QUOTAS || teams(cluster).next().is_none() {
+    if cluster.machine_version < limits_conversion::WITH_QUOTAS || teams(cluster).next().is_none() {
         return Ok(());
     }
     let parameters: Vec<Value> = cluster.get_json(pass.ctx, "/api/global-parameters").await?;
@@ -70,7 +70,11 @@ pub(super) async fn reconcile(pass: &Pass<'_>, cluster: &Cluster, listings: &mut
         let was_limited = limited.remove(vhost);
         limited.extend(wanted.map(|_| vhost));
         if (wanted.is_some() || was_limited) && !of_administrators.contains(&Key::of_vhost(vhost)) {
-            requests.extend(limits::request_for_vhost(vhost, &limits::of_vhost(None, wanted), listed));
+            requests.extend(limits_conversion::request_for_vhost(
+                vhost,
+                &limits_conversion::of_vhost(None, wanted),
+                listed,
+            ));
         }
     }
     if limited != recorded {

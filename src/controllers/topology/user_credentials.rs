@@ -20,16 +20,16 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{APP_NAME, MADE_FOR_ANNOTATION, MANAGER, MessageQueueCluster, Reason},
-    cluster_view::inherited_metadata::Metadata,
+    cluster_view::custom_labels_and_annotations::Metadata,
     formats::digest::hex_digest,
     resources::{
         ownership::{self, Basis, Ownership, controller_of, ownership_of},
         rendered_object::Object,
     },
     secrets::{
-        kafka_mqtt_credentials, repoint_after_namespace_copy,
-        secret_text::{LONGEST_PASSWORD, one_line},
-        text,
+        kafka_mqtt_credentials,
+        read_trimmed_values::{LONGEST_PASSWORD, one_line},
+        repoint_after_namespace_copy, text,
     },
 };
 

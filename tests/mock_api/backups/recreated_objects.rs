@@ -1,6 +1,6 @@
 //! Backup objects that are created again without their status.
 
-use holdfast::{api::v1alpha1::VerificationResult, resources::volume_snapshots::BackupSnapshots};
+use holdfast::{api::v1alpha1::VerificationResult, resources::volume_snapshot_checks::BackupSnapshots};
 
 use super::*;
 

@@ -7,7 +7,7 @@ use holdfast_machines::ids::{Incarnation, RaftGroupId};
 use holdfast_machines::queue::QueueMachine;
 
 use crate::compress_and_encrypt::seal;
-use crate::shared_parts::{PartId, SharedPartWriter};
+use crate::stream_deduplication::{PartId, SharedPartWriter};
 use crate::{EarlierParts, Error, Keys, Kind, Part, Range, Salt, Sealed, Shipment};
 
 /// The largest content of a part.

@@ -9,7 +9,7 @@ use holdfast_machines::ids::{Incarnation, RaftGroupId};
 
 use crate::index_page_encoding::codec_struct;
 use crate::log_coverage::{BaseRequirement, LogCoverage};
-use crate::shared_parts::Sharing;
+use crate::stream_deduplication::Sharing;
 use crate::writer_fencing::IllegalTransition;
 use crate::{
     ArchiveOwnership, Author, Backup, Base, Digest, Error, Gap, LogPosition, Page, Point, PointRef, Range, Shipment,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::data_object_reader::Unpacker;
 use crate::prefetch::Fetcher;
-use crate::shared_parts::PartId;
+use crate::stream_deduplication::PartId;
 use crate::{Archive, Error, Head, Page, object_names};
 
 /// A verification stops after this many problems.

@@ -5,10 +5,10 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`holds`] | the files of a backup: what they contain, and how a copy is verified |
+//! | [`journal_file_holds`] | the files of a backup: what they contain, and how a copy is verified |
 //! | [`forced_recovery`] | forced recovery of a cluster from the disks that are left |
 //! | [`restore`] | restores from a backup or an archive, and the state of a standby |
 
 pub mod forced_recovery;
-pub mod holds;
+pub mod journal_file_holds;
 pub mod restore;

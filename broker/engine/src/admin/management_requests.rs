@@ -13,7 +13,7 @@ use holdfast_machines::{Machine, MachineVersion, Publication};
 
 use crate::admin::access_reports::{access_of, access_report};
 use crate::admin::authorize_queue_access::QueueAccess;
-use crate::admin::list_shovels_and_federation::listed_link_parameters;
+use crate::admin::list_runtime_parameters::listed_link_parameters;
 use crate::admin::match_imported_bindings::as_declared;
 use crate::admin::scatter_gather::{
     ExchangeCounts, GatherPurpose, details_of, has_detailed_reports, need_leader, queue_details, queue_names_in,

@@ -2,9 +2,9 @@
 //!
 //! Also finds the virtual hosts that have caused an alarm.
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::meta::{MetaCommand, MetaMemoryKind};
 use holdfast_machines::queue::{QueueMachine, QueueStats};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::ManagementAction;

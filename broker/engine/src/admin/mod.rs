@@ -7,7 +7,7 @@
 //! `zone_risks` finds what would stop without a zone, and `zone_risk_text` puts this into words.
 //! `match_imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes a queue if it
 //! is empty or unused. `access_reports` describes users, virtual hosts and permissions, and
-//! `list_shovels_and_federation` lists what defines shovels and federation. `request_cost` tells the driver which
+//! `list_runtime_parameters` lists what defines shovels and federation. `request_cost` tells the driver which
 //! requests are much work, and `request_reply_pairs` which reply each request gets. `import_dry_run` makes changes in a
 //! copy of the metadata. `browse_stream` checks a request for the messages of a stream, `stream_trim_and_offsets` trims
 //! one or moves a stored offset, and `stream_disk_and_lag` finds the lags of streams and the disk space that they take.
@@ -24,7 +24,7 @@ mod canary_queues;
 mod conditional_delete;
 mod import_dry_run;
 mod last_known_member_stats;
-mod list_shovels_and_federation;
+mod list_runtime_parameters;
 mod management_requests;
 mod match_imported_bindings;
 mod memory_by_tenant;

@@ -9,7 +9,7 @@ use holdfast_access::{Identity, ObjectKind, Operation};
 use holdfast_admin_types::{LostProgress, StepDone};
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{MessageRef, QueueId, SessionId};
-use holdfast_machines::in_place_restore_requests;
+use holdfast_machines::in_place_restore_types;
 use holdfast_machines::meta::{Binding, Component, Destination, LinkParameter, ParameterName, PolicyKind};
 use holdfast_machines::queue::{LostBatch, MessageGroupsReport, UnackedPage, UnackedPlace};
 
@@ -99,7 +99,7 @@ asks! {
         AdminReply::QueuePlan(plan) => *plan;
 }
 
-pub struct RestoreStep(pub in_place_restore_requests::RestoreStep);
+pub struct RestoreStep(pub in_place_restore_types::RestoreStep);
 
 impl TypedRequest for RestoreStep {
     type Reply = StepDone;

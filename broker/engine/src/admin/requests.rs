@@ -22,7 +22,7 @@ use crate::admin::{
 };
 use crate::api::refused;
 use crate::backup_recovery::archive::coordinator::Coordinator;
-use crate::backup_recovery::archive::coordinator::admin_requests::no_archive;
+use crate::backup_recovery::archive::coordinator::backup_and_handover_requests::no_archive;
 use crate::backup_recovery::in_place_restore::restore_id;
 use crate::cluster::Cluster;
 use crate::cluster::membership::local_identity::LocalMember;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_machines::ids::QueueId;
-use holdfast_machines::memory_accounts::MemoryAccounts;
 use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::queue::Stream;
+use holdfast_machines::tenant_memory_accounts::MemoryAccounts;
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{AnyMachine, planted_bug};
 

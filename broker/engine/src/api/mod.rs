@@ -19,7 +19,7 @@ mod stream_management_types;
 
 use holdfast_admin_types::LostProgress;
 use holdfast_machines::ids::RaftGroupId;
-use holdfast_machines::in_place_restore_requests::RestoreStep;
+use holdfast_machines::in_place_restore_types::RestoreStep;
 use holdfast_machines::meta::{EffectivePolicy, NewPolicy, PolicyKind};
 use holdfast_machines::queue::LostBatch;
 

@@ -9,7 +9,7 @@
 
 use holdfast_admin_types::LostProgress;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{
     LinkCommand, MetaCommand, MetaMachine, ParameterName, Placement, QueueType, TopicPermission,
 };

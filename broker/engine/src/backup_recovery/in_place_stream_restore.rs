@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_admin_types::StreamsProgress;
 use holdfast_kafka::groups::restored_record;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
-use holdfast_machines::in_place_restore_requests::{RestoreTarget, RestoredOffset};
+use holdfast_machines::in_place_restore_types::{RestoreTarget, RestoredOffset};
 use holdfast_machines::meta::{MetaCommand, MetaMachine, StreamRestore, StreamRestoreCommand, TopicCommand};
 use holdfast_machines::queue::QueueCommand;
 use holdfast_machines::{Machine, MachineVersion};

@@ -10,21 +10,21 @@
 //! | `in_place_restore` | restores a virtual host, a queue or a failover's lost messages into a running cluster |
 //! | `in_place_stream_restore` | the steps of that for a topic or for streams |
 //! | `queue_recovery` | forced recovery of single queues |
-//! | `quorum_loss_restart` | continues a recovered group from a single copy |
+//! | `forced_raft_group_restart` | continues a recovered group from a single copy |
 
 pub(crate) mod archive;
 pub mod backup;
+pub(crate) mod forced_raft_group_restart;
 pub(crate) mod in_place_restore;
 mod in_place_stream_restore;
 pub mod queue_recovery;
-pub(crate) mod quorum_loss_restart;
 
 use holdfast_machines::ids::BootId;
 
 use archive::Archiver;
 use backup::Backup;
+use forced_raft_group_restart::NextIncarnations;
 use queue_recovery::QueueRecovery;
-use quorum_loss_restart::NextIncarnations;
 
 pub(crate) struct BackupRecovery {
     pub(crate) archive: Archiver,

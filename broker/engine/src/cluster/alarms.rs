@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_journal::{MaintenanceReport, Space};
 use holdfast_machines::ids::MemberId;
-use holdfast_machines::memory_accounts::MemoryAccounts;
+use holdfast_machines::tenant_memory_accounts::MemoryAccounts;
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::api::alarm_types::Alarms;

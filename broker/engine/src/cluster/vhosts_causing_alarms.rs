@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_machines::memory_accounts::{MemoryAccounts, Shares};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Shares};
 
 use crate::io::Memory;
 

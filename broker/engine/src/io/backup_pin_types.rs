@@ -13,7 +13,7 @@ use crate::peer_protocol::backup_barrier::RaftGroupCut;
 pub enum HoldCommand {
     /// Hold the journal's files as they are once all earlier batches are durable ([`holdfast_journal::Journal::hold`]),
     /// and report [`HoldResult::Held`]. After that, on another thread, write the note
-    /// (`holdfast_recovery::holds::write_record`), read the files (`holdfast_recovery::holds::describe`), and report
+    /// (`holdfast_recovery::journal_file_holds::write_record`), read the files (`holdfast_recovery::journal_file_holds::describe`), and report
     /// [`HoldResult::Described`].
     Make {
         barrier: u64,

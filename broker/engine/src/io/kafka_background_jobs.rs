@@ -8,8 +8,8 @@ use holdfast_kafka::cleaner::Pass;
 use holdfast_kafka::groups::PatternMatcher;
 use holdfast_kafka::messages::ListedTransaction;
 use holdfast_kafka::records::ProduceCheck;
-use holdfast_machines::memory_accounts::Owner;
 use holdfast_machines::queue::{ClosedChunk, Payload};
+use holdfast_machines::tenant_memory_accounts::Owner;
 
 use super::ConnId;
 

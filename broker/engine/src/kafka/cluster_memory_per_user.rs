@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_machines::ids::MemberId;
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::queue::Producers;
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 

@@ -13,16 +13,16 @@ use holdfast_kafka::groups::{
 };
 use holdfast_kafka::supported_apis::{Header, Request};
 use holdfast_machines::ids::{BootId, MemberId};
-use holdfast_machines::memory_accounts::{Owner, Shares};
 use holdfast_machines::queue::{ConsumerGroupChange, Decision, QueueCommand, QueueReply};
+use holdfast_machines::tenant_memory_accounts::{Owner, Shares};
 use holdfast_machines::time::{Duration, Instant};
 
 use super::connection::ELEMENT_BYTES;
 use super::consumer_lag::{REPORT_EVERY, report};
 use super::coordinator_inbox::{ClientRequest, Inbox, InboxEntry, InboxPayload};
 use super::in_flight_commands::{Sender, target_of};
-use super::leader_query_handler::{Requester, machine_of, may_respond};
 use super::limit_warnings::Warning;
+use super::peer_query_handler::{Requester, machine_of, may_respond};
 use super::pending_queries::ANSWER_WITHIN;
 use super::request_context::KafkaShared;
 use super::transaction_markers::MarkerWriter;

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_kafka::groups::{Access, Verification};
 use holdfast_kafka::supported_apis::{Header, Request};
-use holdfast_machines::memory_accounts::MemoryAccounts;
+use holdfast_machines::tenant_memory_accounts::MemoryAccounts;
 use holdfast_machines::time::Instant;
 
-use super::leader_query_handler::Requester;
+use super::peer_query_handler::Requester;
 use super::per_user_throttle::WorkThrottle;
 use crate::io::kafka_background_jobs::Holder;
 

@@ -11,7 +11,7 @@ use holdfast_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, 
 use holdfast_kafka::supported_apis::Response;
 use holdfast_machines::{Machine, MachineVersion};
 
-use super::leader_query_handler::machine_of;
+use super::peer_query_handler::machine_of;
 use super::pending_queries::leader_of;
 use super::request_context::RequestContext;
 use crate::cluster::Cluster;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_machines::planted_bug;
 
 use super::coordinator_forwarding::{consumer_groups_queue, declare_consumer_groups_queue};
-use super::leader_query_handler::machine_of;
+use super::peer_query_handler::machine_of;
 use super::pending_queries::leader_of;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;

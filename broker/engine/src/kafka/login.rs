@@ -10,7 +10,7 @@ use holdfast_access::{Candidates, Gate, Identity, LoginName, LoginRefusal, MQTT_
 use holdfast_amqp_codec::ShortStr;
 use holdfast_kafka::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use holdfast_kafka::supported_apis::{Header, Request, Response};
-use holdfast_kafka::{Code, sasl};
+use holdfast_kafka::{Code, sasl_credential_parsing};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::Refusal;
@@ -33,7 +33,7 @@ enum Step {
     Fresh,
     /// After a handshake of version 0, the client's message comes in a bare frame.
     Agreed {
-        mechanism: sasl::Mechanism,
+        mechanism: sasl_credential_parsing::Mechanism,
         is_bare: bool,
     },
     InProgress(Awaited),
@@ -182,8 +182,9 @@ impl Login {
             Request::SaslHandshake(request) if matches!(self.step, Step::Fresh | Step::Done) => &request.mechanism,
             _ => return Err(context.deny_login("it has sent two SASL handshakes")),
         };
-        let mut offered = Vec::from(sasl::Mechanism::ALL);
-        offered.retain(|it| context.cx.config.offers_scram || !matches!(it, sasl::Mechanism::Scram(_)));
+        let mut offered = Vec::from(sasl_credential_parsing::Mechanism::ALL);
+        offered
+            .retain(|it| context.cx.config.offers_scram || !matches!(it, sasl_credential_parsing::Mechanism::Scram(_)));
         let known = offered.iter().copied().find(|mechanism| mechanism.name() == asked);
         let code = if known.is_some() { Code::NONE } else { Code::UNSUPPORTED_SASL_MECHANISM };
         let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
@@ -206,7 +207,7 @@ impl Login {
         let awaited = header.cloned().map_or(Awaited::BareFrame, Awaited::Response);
         let presented = match (mechanism, self.scram.take()) {
             (_, Some(scram)) => Some(self.verify(*scram, message, context)),
-            (sasl::Mechanism::Scram(algorithm), None) => {
+            (sasl_credential_parsing::Mechanism::Scram(algorithm), None) => {
                 self.scram = self.challenge(algorithm, message, context).map(Box::new);
                 if let Some(scram) = &self.scram {
                     awaited.send(&scram.challenge.message, 0, context);
@@ -214,12 +215,19 @@ impl Login {
                 }
                 None
             }
-            _ => mechanism.credentials(message).map(|sasl::Credentials { vhost, user, login_name, secret }| {
-                let credential = LoginCredential::Password(secret);
-                let name =
-                    self.read_name(vhost.as_deref(), &user, &login_name, candidates(&credential, context.cx), context);
-                PresentedLogin { name, credential }
-            }),
+            _ => mechanism.credentials(message).map(
+                |sasl_credential_parsing::Credentials { vhost, user, login_name, secret }| {
+                    let credential = LoginCredential::Password(secret);
+                    let name = self.read_name(
+                        vhost.as_deref(),
+                        &user,
+                        &login_name,
+                        candidates(&credential, context.cx),
+                        context,
+                    );
+                    PresentedLogin { name, credential }
+                },
+            ),
         };
         let Some(presented) = presented else {
             self.step = Step::InProgress(awaited);
@@ -249,7 +257,7 @@ impl Login {
     /// `None` if the client's first message is malformed.
     fn challenge(&mut self, algorithm: Algorithm, message: &[u8], context: &mut RequestContext<'_>) -> Option<Scram> {
         let (first, meta) = (ClientFirst::parse(message)?, context.cluster.metadata()?);
-        let (vhost, user) = sasl::vhost_and_user(&first.name);
+        let (vhost, user) = sasl_credential_parsing::vhost_and_user(&first.name);
         let user = self.read_name(vhost, user, &first.name, Candidates::Undisclosed, context);
         // The oldest member's UUID is random, rarely changes, and is known to all members but to no client.
         let (_, oldest) = meta.members().next()?;

@@ -1,7 +1,7 @@
 //! Counts the memory that each user's Kafka clients hold, and lets administrators see and free it.
 
 use holdfast_kafka::groups::BudgetKind;
-use holdfast_machines::memory_accounts::MemoryAccounts;
+use holdfast_machines::tenant_memory_accounts::MemoryAccounts;
 use holdfast_machines::time::Duration;
 
 use super::cluster_memory_per_user::broadcast;

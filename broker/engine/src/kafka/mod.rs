@@ -20,19 +20,19 @@
 //! | `fetch`, `list_offsets`, `describe_log_dirs` | Fetch; ListOffsets; DescribeLogDirs |
 //! | `topic_requests` | the requests that read or change the metadata |
 //! | `coordinator_forwarding`, `pending_queries` | the requests for the coordinator; what a gateway asks leaders |
-//! | `leader_query_handler`, `coordinator` | a leader's answers; the coordinators that run here |
+//! | `peer_query_handler`, `coordinator` | a leader's answers; the coordinators that run here |
 //! | `consumer_lag` | the offsets of groups, at the leaders of their partitions |
 //! | `idempotent_ordering`, `producer_expiry` | the order of idempotent producers' batches; when idle producers are forgotten |
-//! | `user_budgets`, `connection_eviction` | what connections hold, and whose turn it is; which of them are closed at a limit |
+//! | `memory_and_work_budgets`, `close_on_memory_pressure` | what connections hold, and whose turn it is; which of them are closed at a limit |
 //! | `coordinator_inbox` | the requests that wait for a coordinator |
 //! | `cluster_memory_per_user`, `memory_usage_per_user`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
 //! | `soft_memory_limit`, `per_user_throttle` | a memory account that may overshoot; work that is paced for each user |
 
 mod authorization_preflight;
+mod close_on_memory_pressure;
 mod close_reason;
 mod cluster_memory_per_user;
 mod connection;
-mod connection_eviction;
 mod consumer_lag;
 mod coordinator;
 mod coordinator_forwarding;
@@ -45,12 +45,13 @@ mod fetch;
 mod hanging_transactions;
 mod idempotent_ordering;
 mod in_flight_commands;
-mod leader_query_handler;
 mod limit_warnings;
 mod list_offsets;
 mod login;
+mod memory_and_work_budgets;
 mod memory_usage_per_user;
 mod partition_writes;
+mod peer_query_handler;
 mod pending_queries;
 mod per_user_throttle;
 mod produce_throttling;
@@ -62,7 +63,6 @@ mod soft_memory_limit;
 mod topic_requests;
 mod transaction_markers;
 mod transaction_verification;
-mod user_budgets;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,7 +81,7 @@ use crate::io::listener_settings::ListenerClient;
 use crate::peer_protocol::kafka::{KafkaMessage, KafkaQuery, QueryRequest, QueryResponse};
 use connection::Connection;
 use in_flight_commands::{CompletedCommand, Sender};
-use leader_query_handler::Requester;
+use peer_query_handler::Requester;
 use request_arrival_time::ReadGap;
 use request_context::{KafkaShared, RequestContext};
 
@@ -98,7 +98,7 @@ pub(crate) struct Kafka {
     /// Those whose sockets are gone. They stay until their logins end, since with `acks=0` a client awaits nothing.
     hung_up: BTreeSet<ConnId>,
     shared: KafkaShared,
-    responder: leader_query_handler::LeaderResponder,
+    responder: peer_query_handler::LeaderResponder,
     pub(crate) lags: consumer_lag::ConsumerGroupLags,
     hanging_transactions: hanging_transactions::HangingTransactions,
     fresh_at: Instant,

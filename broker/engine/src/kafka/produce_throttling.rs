@@ -5,7 +5,7 @@
 
 use holdfast_kafka::records::CheckedProduce;
 use holdfast_machines::codec::Message;
-use holdfast_machines::memory_accounts::Owner;
+use holdfast_machines::tenant_memory_accounts::Owner;
 
 use super::request_context::RequestContext;
 use crate::peer_protocol::quotas::Amount;

@@ -8,13 +8,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::queue::{Producers, QueueCommand, Stream, UseTime};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::cluster_memory_per_user::Usage;
-use super::leader_query_handler::machine_of;
+use super::peer_query_handler::machine_of;
 use super::pending_queries::leader_of;
 use crate::clients::Clients;
 use crate::cluster::Cluster;

@@ -3,7 +3,7 @@
 //! The limit can be overshot, because some usage is known only after the memory is taken: a response is measured after
 //! it is made, and other members report late.
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner, Shares};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner, Shares};
 
 use crate::io::kafka_background_jobs::Holder;
 

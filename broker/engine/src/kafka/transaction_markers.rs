@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, VecDeque};
 use holdfast_kafka::groups::Marker;
 use holdfast_kafka::records::Builder;
 use holdfast_machines::codec::Message;
-use holdfast_machines::memory_accounts::Owner;
 use holdfast_machines::queue::{BatchSender, QueueCommand, TransactionalSender};
+use holdfast_machines::tenant_memory_accounts::Owner;
 
 use super::cluster_memory_per_user::ProducerStatus;
 use super::in_flight_commands::{Sender, target_of};
-use super::leader_query_handler::may_respond;
+use super::peer_query_handler::may_respond;
 use super::request_context::KafkaShared;
 use crate::clients::Clients;
 use crate::cluster::Cluster;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_kafka::groups::Verification;
 use holdfast_machines::ids::{BootId, QueueId, RaftGroupId};
-use holdfast_machines::memory_accounts::Owner;
 use holdfast_machines::queue::{ProducerState, TransactionId};
+use holdfast_machines::tenant_memory_accounts::Owner;
 use holdfast_machines::{codec_enum, codec_struct};
 
 use crate::peer_protocol::stream_reads::{EndOffsets, StreamId};

@@ -7,7 +7,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `raft_group_ids` | the group that has a queue; the incarnation of a term |
-//! | `backup_barrier`, `quorum_loss_report` | the messages about a backup's barrier; the reports for the recovery of queues |
+//! | `backup_barrier`, `surviving_replica_report` | the messages about a backup's barrier; the reports for the recovery of queues |
 //! | `dead_letter_backpressure` | the request for capacity in a full queue; how many letters are on their way |
 //! | `stats_reports`, `shovel_status` | the questions and reports for the management API; those about shovels and federation |
 //! | `queue_browsing` | pages of messages for clients that browse a queue |
@@ -29,11 +29,11 @@ pub(crate) mod health_samples;
 pub(crate) mod kafka;
 pub(crate) mod payload_references;
 pub(crate) mod queue_browsing;
-pub(crate) mod quorum_loss_report;
 pub(crate) mod quotas;
 pub(crate) mod raft_group_ids;
 pub(crate) mod recovery_points;
 mod shovel_status;
 pub(crate) mod stats_reports;
 pub(crate) mod stream_reads;
+pub(crate) mod surviving_replica_report;
 pub(crate) mod volume_report;

@@ -119,7 +119,7 @@ pub(crate) fn next_step(
 
 /// Tells whether the present learners will give the group a majority of its target voters. [`next_step`] then adds no
 /// other replica, so that the group soon has this majority. Until then, other members keep their copies of an earlier
-/// incarnation (see [`crate::backup_recovery::quorum_loss_restart`]).
+/// incarnation (see [`crate::backup_recovery::forced_raft_group_restart`]).
 fn is_majority_coming(info: &RaftGroupMetadata, status: &RaftGroupStatus, live: &dyn Fn(MemberId) -> bool) -> bool {
     let (wanted, voters) = (&info.target.voters, status.voters.len());
     let joining = status.learners.iter().filter(|learner| wanted.contains(learner) && live(learner.member)).count();

@@ -15,7 +15,7 @@ use crate::clients::Clients;
 use crate::clients::connections::in_process_sessions::pair_ends;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::io::remote_brokers::{RemoteCommand, RemoteEvent, RemoteId};
+use crate::io::outbound_connection_types::{RemoteCommand, RemoteEvent, RemoteId};
 use crate::io::{ConnId, Output};
 use crate::shovels::Shovels;
 use crate::shovels::permissions::acts_as_author;

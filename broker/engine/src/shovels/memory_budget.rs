@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::meta::{Binding, MetaMachine};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_shovel::link_config::{LinkKind, LinkName};
 use holdfast_shovel::status::Problem;
 

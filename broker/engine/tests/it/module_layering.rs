@@ -547,7 +547,7 @@ fn another_way_in_is_found() {
     let cases = [
         ("engine/src/clients/consumers/mod.rs", r#"if client.endpoint.protocol == "MQTT" {}"#, 1),
         ("engine/src/clients/consumers/mod.rs", "use holdfast_mqtt::Mqtt;", 1),
-        ("engine/src/clients/adapters/protocol_selection.rs", "use holdfast_mqtt::Mqtt;", 0),
+        ("engine/src/clients/adapters/attach_to_session.rs", "use holdfast_mqtt::Mqtt;", 0),
         ("engine/src/kafka/partition_writes.rs", "meta\n.may(user, vhost, Write, name)", 1),
         ("engine/src/clients/adapters/mqtt/mod.rs", "meta.router().route(&will)", 1),
         ("program/management/src/lib.rs", "if name == RETAINED_QUEUE {}", 1),

@@ -1,7 +1,7 @@
 //! A restore in place grants no permissions without their topic permissions.
 
 use holdfast_engine::admin::{AdminAction, AdminReply};
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget};
 use holdfast_machines::meta::{TopicPermission, Vhost};
 
 use crate::test_cluster::Cluster;

@@ -5,7 +5,7 @@ use holdfast_engine::admin::AdminAction;
 use holdfast_machines::MachineVersion;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::RaftGroupId;
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{MetaMachine, Vhost};
 
 use crate::delays_and_ack_timeouts::declare_exchange;

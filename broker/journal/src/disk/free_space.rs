@@ -4,7 +4,7 @@
 //! This file is called the *reserve*.
 
 use crate::disk::filesystem::{DiskSpace, FileSystem};
-use crate::maintenance::task;
+use crate::maintenance::background_tasks;
 use crate::types::{JournalConfig, JournalError, Space};
 use std::io;
 
@@ -193,8 +193,8 @@ impl SpaceMonitor {
         let has_unused_files = !self.spare_files.is_empty() || self.shrunk_file.is_some();
         if matches!(written, Err(JournalError::NoSpace { .. })) && has_unused_files {
             // The next start removes and reports a file that stays.
-            self.take_unused_files().for_each(|name| drop(task::remove(fs, &name)));
-            task::sync_dir(fs)?;
+            self.take_unused_files().for_each(|name| drop(background_tasks::remove(fs, &name)));
+            background_tasks::sync_dir(fs)?;
             written = write();
         }
         match written {

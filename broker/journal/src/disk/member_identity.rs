@@ -7,7 +7,7 @@
 use crate::disk::filesystem::FileSystem;
 use crate::format::checkpoint::{read_file, replace_file};
 use crate::format::checksum::crc_around;
-use crate::format::encoding::Cursor;
+use crate::format::integer_encoding::Cursor;
 use crate::recovery::UnreadableFiles;
 use crate::types::{Finding, JournalError};
 use bytes::Bytes;

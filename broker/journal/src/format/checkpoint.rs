@@ -8,7 +8,7 @@
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::checksum::crc_around;
-use crate::format::encoding::Cursor;
+use crate::format::integer_encoding::Cursor;
 use crate::format::record::{CheckpointMark, CheckpointPlace};
 use crate::types::{Checkpoint, JournalError, RaftGroupKey};
 use bytes::Bytes;

@@ -19,7 +19,7 @@
 
 use crate::disk::filesystem::StoredFile;
 use crate::format::checksum::{Summed, crc_around};
-use crate::format::encoding::{Cursor, put_varint};
+use crate::format::integer_encoding::{Cursor, put_varint};
 use crate::format::record::{Kind, RECORD_HEADER_BYTES, Record};
 use crate::format::segment::SealedSegment;
 use crate::types::{Incarnation, Location, RaftGroupKey};
@@ -252,9 +252,9 @@ impl Iterator for FooterRecords {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compact_index_collections::range_set::RangeSet;
     use crate::disk::filesystem::{FileSystem, RealFileSystem};
     use crate::format::record::indexes_record;
-    use crate::indexes::range_set::RangeSet;
 
     fn records() -> Vec<(Record, Location)> {
         let mut all = Vec::new();

@@ -6,12 +6,12 @@
 //! | `record` | records and batch headers |
 //! | `footer` | the list of a sealed segment's records |
 //! | `checkpoint` | checkpoint files |
-//! | `encoding` | numbers and index sets |
+//! | `integer_encoding` | numbers and index sets |
 //! | `checksum` | CRC-32C |
 
 pub(crate) mod checkpoint;
 pub(crate) mod checksum;
-pub(crate) mod encoding;
 pub(crate) mod footer;
+pub(crate) mod integer_encoding;
 pub(crate) mod record;
 pub(crate) mod segment;

@@ -13,10 +13,10 @@
 //! The hard states of a batch are in its list as well as in records. They are stored twice because no peer can replace
 //! a lost vote.
 
+use crate::compact_index_collections::range_set::RangeSet;
 use crate::format::checksum::{Summed, crc_around};
-use crate::format::encoding::{Cursor, put_indexes, put_varint};
+use crate::format::integer_encoding::{Cursor, put_indexes, put_varint};
 use crate::format::segment::Stamp;
-use crate::indexes::range_set::RangeSet;
 use crate::types::{Corruption, HardState, Incarnation, RaftGroupKey};
 use bytes::Bytes;
 

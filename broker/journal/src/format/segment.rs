@@ -4,7 +4,7 @@
 //! missing or truncated file is therefore noticed. A removed file that comes back after a power loss is not replayed.
 
 use crate::format::checksum::crc_around;
-use crate::format::encoding::Cursor;
+use crate::format::integer_encoding::Cursor;
 use crate::types::JournalError;
 
 const MAGIC: [u8; 8] = *b"HFSEGMNT";

@@ -2,7 +2,7 @@
 //! in the background, so that journal writes do not wait.
 //!
 //! Creating and syncing a checkpoint file takes as long as hundreds of commits, so a task
-//! ([`crate::maintenance::task`]) does it in the background. Afterwards the journal writes a `CheckpointMark` record,
+//! ([`crate::maintenance::background_tasks`]) does it in the background. Afterwards the journal writes a `CheckpointMark` record,
 //! which makes the checkpoint valid. The mark goes into the next batch, or into one of its own if none comes.
 //!
 //! If the group writes another checkpoint, is reset or is destroyed in the meantime, the unfinished checkpoint is
@@ -12,8 +12,8 @@ use crate::disk::filesystem::FileSystem;
 use crate::format::checkpoint::{checkpoint_name, mark_for};
 use crate::format::record::{CheckpointMark, Record};
 use crate::format::segment::segment_name;
+use crate::maintenance::background_tasks::{CheckpointFile, TaskKind};
 use crate::maintenance::keep_orphan_checkpoints::OrphanCheckpoints;
-use crate::maintenance::task::{CheckpointFile, TaskKind};
 use crate::types::{Batch, Checkpoint, CheckpointStored, JournalError, Op, RaftGroupKey};
 use crate::writing::writer::{Journal, added_bytes};
 use std::collections::{BTreeSet, VecDeque};

@@ -6,7 +6,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `scheduler` | chooses the next task, and takes its outcome |
-//! | `task` | one piece of work for another thread |
+//! | `background_tasks` | one piece of work for another thread |
 //! | `background_checkpoints` | stores checkpoints and removes files |
 //! | `accounting` | which segments are still needed |
 //! | `relocate_live_bodies` | moves live bodies out of old segments |
@@ -25,6 +25,7 @@
 
 pub(crate) mod accounting;
 pub(crate) mod background_checkpoints;
+pub(crate) mod background_tasks;
 pub(crate) mod cold_segment;
 pub(crate) mod defragmentation;
 pub(crate) mod disk_pressure;
@@ -39,4 +40,3 @@ pub(crate) mod scrub_checkpoint_files;
 pub(crate) mod scrub_progress;
 pub(crate) mod segment_reuse;
 pub(crate) mod spare_file_cleanup;
-pub(crate) mod task;

@@ -9,7 +9,7 @@
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::segment::segment_name;
-use crate::maintenance::task::sync_dir;
+use crate::maintenance::background_tasks::sync_dir;
 use crate::types::JournalError;
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -7,15 +7,15 @@ use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::footer::Footer;
 use crate::format::record::Kind;
 use crate::format::segment::{SealedSegment, segment_name};
+use crate::maintenance::background_tasks::TaskKind;
 use crate::maintenance::scrub_checkpoint_files::CheckpointPlace;
 use crate::maintenance::scrub_progress::{PROGRESS_FILE, ScrubProgress};
-use crate::maintenance::task::TaskKind;
 use crate::reading::reader::ReadableSegment;
 use crate::types::{Damage, Finding, Location, RaftGroupKey};
 use crate::writing::writer::Journal;
 use std::collections::BTreeMap;
 
-/// Bytes read by one task ([`crate::maintenance::task`]).
+/// Bytes read by one task ([`crate::maintenance::background_tasks`]).
 pub(crate) const STEP_BYTES: u64 = 1 << 20;
 
 /// How far a segment was read.

@@ -6,9 +6,9 @@
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::checkpoint::{CHECKPOINT_CRC_AT, checkpoint_name};
 use crate::maintenance::accounting::JOURNAL_KEY;
+use crate::maintenance::background_tasks::TaskKind;
 use crate::maintenance::scrub::STEP_BYTES;
 use crate::maintenance::scrub_progress::ScrubProgress;
-use crate::maintenance::task::TaskKind;
 use crate::types::{Finding, RaftGroupKey};
 use crate::writing::writer::Journal;
 use std::io;

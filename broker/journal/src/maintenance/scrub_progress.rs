@@ -11,7 +11,7 @@
 //! read once more. No start needs it, no backup includes it, and builds that do not know it ignore it.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
-use crate::format::encoding::Cursor;
+use crate::format::integer_encoding::Cursor;
 use crate::types::RaftGroupKey;
 
 pub(crate) const PROGRESS_FILE: &str = "scrub-progress";

@@ -17,7 +17,7 @@
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::segment::{Stamp, segment_name};
-use crate::maintenance::task::{self, TaskKind, sync_dir};
+use crate::maintenance::background_tasks::{self, TaskKind, sync_dir};
 use crate::reading::reader::ReadableSegment;
 use crate::types::{Finding, JournalError};
 use crate::writing::active_segment::NewFile;
@@ -86,7 +86,7 @@ fn take_over<F: FileSystem>(fs: &F, number: u32, segment: Arc<ReadableSegment<F:
 
 fn remove(fs: &impl FileSystem, number: u32) -> Reclaimed {
     let names = [segment_name(number), spare_name(number)];
-    Reclaimed::Removed(names.iter().filter_map(|name| task::remove(fs, name)).collect())
+    Reclaimed::Removed(names.iter().filter_map(|name| background_tasks::remove(fs, name)).collect())
 }
 
 /// Turns a dead segment into a spare file of this size, or removes it. Only a failed sync is an error.

@@ -5,8 +5,8 @@
 //! frees one small piece for each [`Journal::grant`]. Until its turn, a file can still become a segment.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
+use crate::maintenance::background_tasks::{self, TaskKind};
 use crate::maintenance::segment_reuse::{Reclaimed, WANTED_FILES};
-use crate::maintenance::task::{self, TaskKind};
 use crate::types::JournalError;
 use crate::writing::writer::Journal;
 
@@ -19,7 +19,7 @@ pub(crate) fn shrink(fs: &impl FileSystem, name: String) -> Result<Reclaimed, Jo
         rest > 0 && file.set_len(rest).is_ok()
     });
     let Some(file) = shorter else {
-        return Ok(Reclaimed::Removed(task::remove(fs, &name).into_iter().collect()));
+        return Ok(Reclaimed::Removed(background_tasks::remove(fs, &name).into_iter().collect()));
     };
     // Otherwise the file system would collect the pieces, and discard them together.
     file.sync_data().map_err(|error| JournalError::io("sync", &name, error))?;

@@ -31,6 +31,8 @@ mod unreadable_files;
 pub(crate) use self::unreadable_files::{UnreadableFiles, set_aside};
 
 use self::newest_segment::{NewestSegment, removed_segments};
+use crate::compact_index_collections::consecutive_entries::EntryRun;
+use crate::compact_index_collections::large_map_alias::LargeMap;
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::disk::free_space::SpaceMonitor;
 use crate::disk::member_identity::{self, StoredIdentity};
@@ -38,15 +40,13 @@ use crate::format::checkpoint::{self, checkpoint_name, is_checkpoint_name};
 use crate::format::footer::{Footer, is_elsewhere};
 use crate::format::record::{CheckpointMark, Record, corrupt_record};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name, segment_number};
-use crate::indexes::consecutive_entries::EntryRun;
-use crate::indexes::large_map_alias::LargeMap;
 use crate::maintenance::accounting::{Accounting, JOURNAL_KEY};
+use crate::maintenance::background_tasks;
 use crate::maintenance::keep_orphan_checkpoints;
-use crate::maintenance::task;
+use crate::reading::best_effort_segment_read::{self, WholeSegment};
 use crate::reading::low_memory_scan::{CondensedScan, ScanRest};
 use crate::reading::reader::{JournalReader, ReadableSegment, Segments};
 use crate::reading::segment_scan::{ScanLimit, ScanPlan, Scanned, ScannedBatch};
-use crate::reading::whole_segment::{self, WholeSegment};
 use crate::recovery::inspection::InspectionDepth;
 use crate::recovery::replay::Replay;
 use crate::types::{Finding, JournalConfig, JournalError, Location, RaftGroupKey, Recovered, RecoveredGroup};
@@ -394,7 +394,7 @@ impl<F: FileSystem> Recovery<F> {
     fn replay_footer(&mut self, sealed: SealedSegment) -> Result<bool, JournalError> {
         let number = sealed.number;
         let name = segment_name(number);
-        let Some(file) = whole_segment::open(&self.fs, &name)? else { return Ok(false) };
+        let Some(file) = best_effort_segment_read::open(&self.fs, &name)? else { return Ok(false) };
         let Some(footer) = Footer::load(&file, sealed.end).filter(|footer| footer.belongs_to(&sealed)) else {
             return Ok(false);
         };
@@ -522,7 +522,7 @@ impl<F: FileSystem> Recovery<F> {
     }
 
     fn remove_all(&mut self, unneeded: Vec<String>) {
-        self.findings.extend(unneeded.iter().filter_map(|name| task::remove(&self.fs, name)));
+        self.findings.extend(unneeded.iter().filter_map(|name| background_tasks::remove(&self.fs, name)));
     }
 
     fn clean_up(&mut self) -> Result<(), JournalError> {

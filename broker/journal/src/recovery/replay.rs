@@ -1,13 +1,13 @@
 //! Replays the journal's records in order at startup, to find out what each Raft group has on disk.
 
+use crate::compact_index_collections::compact_block_map::BlockMap;
+use crate::compact_index_collections::consecutive_entries::EntryRun;
+use crate::compact_index_collections::range_set::RangeSet;
 use crate::disk::filesystem::FileSystem;
 use crate::format::checkpoint;
 use crate::format::record::{
     CheckpointMark, HardStatePayload, Kind, ListedGroup, Record, Summary, corruption_of, indexes_of,
 };
-use crate::indexes::consecutive_entries::EntryRun;
-use crate::indexes::log_index_map::BlockMap;
-use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::JOURNAL_KEY;
 use crate::types::{Corruption, HardState, Location, RaftGroupKey, RecoveredEntry, RecoveredGroup};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,12 +1,12 @@
 //! Manages the segment file to which the write-ahead log (the journal) currently writes its batches, and creates the
 //! next one.
 
+use crate::compact_index_collections::large_map_alias::LargeMap;
 use crate::disk::filesystem::{DIRECT_ALIGNMENT, FileSystem, StoredFile};
 use crate::format::footer::FooterBuilder;
 use crate::format::segment::{SealedSegment, SegmentHeader, Stamp, align_up, file_epoch, segment_name};
-use crate::indexes::large_map_alias::LargeMap;
+use crate::maintenance::background_tasks::sync_dir;
 use crate::maintenance::scheduler::Scheduler;
-use crate::maintenance::task::sync_dir;
 use crate::reading::reader::{JournalReader, ReadableSegment};
 use crate::types::{JournalConfig, JournalError};
 use std::sync::Arc;

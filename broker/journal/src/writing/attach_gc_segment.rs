@@ -5,11 +5,11 @@
 //! The file gets its headers, is synced, and only then gets a segment's name. From then on it is an ordinary segment, as if
 //! the journal had just written all of its batches. So a crash leaves the whole segment or none of it.
 
+use crate::compact_index_collections::range_set::RangeSet;
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::checksum::Summed;
 use crate::format::record::{BatchHeader, Kind, RECORD_HEADER_BYTES, Record, bare_record, indexes_record};
 use crate::format::segment::{SegmentHeader, Stamp};
-use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::BodyState;
 use crate::maintenance::cold_segment::ColdSegment;
 use crate::types::{JournalError, Location, RaftGroupKey};

@@ -1,5 +1,8 @@
 //! The journal's writer: appends batches of records to the log, each with one write and one sync.
 
+use crate::compact_index_collections::large_map_alias::LargeMap;
+use crate::compact_index_collections::payloads_after_compaction::KeptBodies;
+use crate::compact_index_collections::range_set::RangeSet;
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::disk::free_space::SpaceMonitor;
 use crate::disk::member_identity::{self, StoredIdentity};
@@ -11,13 +14,10 @@ use crate::format::record::{
     corrupt_record, indexes_record,
 };
 use crate::format::segment::{SealedSegment, SegmentHeader, align_up, segment_name};
-use crate::indexes::large_map_alias::LargeMap;
-use crate::indexes::payloads_after_compaction::KeptBodies;
-use crate::indexes::range_set::RangeSet;
 use crate::maintenance::accounting::Accounting;
+use crate::maintenance::background_tasks;
 use crate::maintenance::keep_orphan_checkpoints::OrphanCheckpoints;
 use crate::maintenance::scheduler::Scheduler;
-use crate::maintenance::task;
 use crate::reading::reader::{JournalReader, ReadableSegment};
 use crate::recovery;
 use crate::types::{
@@ -508,7 +508,7 @@ impl<F: FileSystem> Journal<F> {
     }
 
     pub(crate) fn remove(&mut self, name: &str) {
-        self.scheduler.pending_report.findings.extend(task::remove(&self.fs, name));
+        self.scheduler.pending_report.findings.extend(background_tasks::remove(&self.fs, name));
     }
 }
 

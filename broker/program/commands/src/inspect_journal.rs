@@ -56,8 +56,13 @@ pub fn journal(command: &JournalCommand) -> Result<bool, Failure> {
     let (args, depth) = match command {
         JournalCommand::Inspect(args) => (args, InspectionDepth::AsAtStart),
         JournalCommand::Verify(VerifyArgs { journal, manifest: Some(manifest), member }) => {
-            return crate::backup::verify::verify(&journal.dir, manifest, member.as_deref(), journal.json)
-                .map(|()| true);
+            return crate::backup::verify_data_directory::verify(
+                &journal.dir,
+                manifest,
+                member.as_deref(),
+                journal.json,
+            )
+            .map(|()| true);
         }
         JournalCommand::Verify(args) => (&args.journal, InspectionDepth::EveryByte),
     };

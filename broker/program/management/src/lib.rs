@@ -2,11 +2,11 @@
 //!
 //! | folder | holds |
 //! |---|---|
-//! | `requests`, `responses` | what every route shares: login, permissions and bodies; lists, fields and errors |
+//! | `request_guards`, `responses` | what every route shares: login, permissions and bodies; lists, fields and errors |
 //! | `users` | users and virtual hosts, with their permissions and limits |
 //! | `topology` | exchanges, bindings, queues and super streams |
 //! | `settings` | policies, parameters and feature flags |
-//! | `links` | shovels and federation: their parameters, status and control |
+//! | `shovels_and_federation` | shovels and federation: their parameters, status and control |
 //! | `messages` | publishing, getting, moving and deleting messages; pauses, unacknowledged messages, message groups |
 //! | `streams` | lists of streams and of named consumers; messages from an offset, stored offsets, trimming |
 //! | `clients` | connections, channels and consumers |
@@ -17,12 +17,12 @@
 mod clients;
 mod console;
 mod definitions;
-mod links;
 mod messages;
 mod monitoring;
-mod requests;
+mod request_guards;
 mod responses;
 mod settings;
+mod shovels_and_federation;
 mod streams;
 mod topology;
 mod users;
@@ -50,8 +50,8 @@ use serde_json::Value as Json;
 use tower::ServiceExt;
 
 use crate::monitoring::certificate_expiry::{TlsListener, tls_listeners};
-use crate::requests::authentication::RefusedCallers;
-use crate::requests::authorize_and_limit_writes::{Admission, admit};
+use crate::request_guards::authentication::RefusedCallers;
+use crate::request_guards::authorize_and_limit_writes::{Admission, admit};
 use crate::responses::errors::Refusal;
 
 #[derive(Clone)]
@@ -105,7 +105,7 @@ pub fn start(running: Running<'_>) -> Router {
 fn router(management: Arc<Management>) -> Router {
     let api = Router::new()
         .merge(users::vhosts_users_permissions::router())
-        .merge(users::logins::router())
+        .merge(users::authentication_routes::router())
         .merge(users::limits_and_topic_permissions::router())
         .merge(settings::policies::router())
         .merge(topology::exchanges::router())
@@ -124,9 +124,9 @@ fn router(management: Arc<Management>) -> Router {
         .merge(settings::parameters::router())
         .merge(settings::global_parameters::router())
         .merge(settings::feature_flags::router())
-        .merge(links::status::router())
-        .merge(links::restart_pause_delete::router())
-        .merge(links::transfer_to_user::router())
+        .merge(shovels_and_federation::status::router())
+        .merge(shovels_and_federation::restart_pause_delete::router())
+        .merge(shovels_and_federation::transfer_to_user::router())
         .merge(monitoring::zones_and_routing_preview::router())
         .merge(monitoring::console_info::router())
         .merge(monitoring::archive_status::router())
@@ -134,7 +134,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(messages::pause_and_inspect_deliveries::router())
         .merge(monitoring::health::router())
         .route_layer(from_fn_with_state(Admission::new(management.clone()), admit))
-        .merge(users::logins::open_router())
+        .merge(users::authentication_routes::open_router())
         .route_layer(axum::middleware::from_fn(audit_management))
         .fallback(|| async { Refusal::missing() })
         .method_not_allowed_fallback(|| async {

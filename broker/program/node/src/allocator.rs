@@ -22,7 +22,7 @@ fn return_large_blocks() {
 pub(crate) fn configure() {
     #[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
     return_large_blocks();
-    holdfast_server::monitoring::memory::return_free_memory_by(return_free_memory);
+    holdfast_server::monitoring::memory_usage_and_limit::return_free_memory_by(return_free_memory);
 }
 
 fn return_free_memory() {

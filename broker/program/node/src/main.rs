@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use holdfast_commands::archive::standby::{self, StandbyCommand};
+use holdfast_commands::archive::standby_status_and_promote::{self, StandbyCommand};
 use holdfast_commands::archive::{self, ArchiveCommand};
 use holdfast_commands::backup::restore::{self, RestoreCommand};
 use holdfast_commands::inspect_journal::{self, JournalCommand};
@@ -18,7 +18,7 @@ use holdfast_commands::recovery::cluster::{self, RecoverCommand};
 use holdfast_commands::{dev, discard_diverged, mosquitto, pre_stop, reload, single_node};
 use holdfast_server::config::Config;
 use holdfast_server::fatal_error::{ExitKind, Failure};
-use holdfast_server::monitoring::{log_output, logging};
+use holdfast_server::monitoring::{logging, lossy_stderr_writer};
 use holdfast_server::network::fd_budget;
 use holdfast_server::run;
 use holdfast_server::security::passwords;
@@ -134,10 +134,10 @@ fn main() -> ExitCode {
         words.insert(1, SERVER.into());
     }
     let code = carry_out(Cli::parse_from(words).command).unwrap_or_else(|failure| {
-        log_output::write(format!("holdfast-broker: {failure}\n").as_bytes());
+        lossy_stderr_writer::write(format!("holdfast-broker: {failure}\n").as_bytes());
         ExitCode::from(failure.kind.code())
     });
-    log_output::flush();
+    lossy_stderr_writer::flush();
     code
 }
 
@@ -200,7 +200,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
         }
         Command::Restore { command } => restore::restore(&command),
         Command::Archive { command } => archive::archive(&command),
-        Command::Standby { command } => standby::standby(&command),
+        Command::Standby { command } => standby_status_and_promote::standby(&command),
         Command::Migrate(args) => {
             return small_runtime()?.block_on(migrate::migrate(&args)).map(|done| ExitCode::from(u8::from(!done)));
         }

@@ -30,8 +30,8 @@ use crate::config::{ClientTls, Config, Listen, host_and_port};
 use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::audit;
 use crate::monitoring::http_request_audit::audit_admin;
-use crate::monitoring::log_output;
-use crate::monitoring::memory::{self, Watermark};
+use crate::monitoring::lossy_stderr_writer;
+use crate::monitoring::memory_usage_and_limit::{self, Watermark};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::monitoring::probe_and_metrics_routes;
 use crate::monitoring::queue_metrics;
@@ -43,19 +43,19 @@ use crate::network::http_server;
 use crate::network::listen::{MANAGEMENT, listen, on_ipv6_too};
 use crate::network::peers::{Peers, max_queued};
 use crate::network::remote_brokers::Remotes;
+use crate::quorum_loss_recovery;
 use crate::reconfiguration::apply_settings::{Targets, engine_config};
 use crate::reconfiguration::{Reconfiguration, initial_config};
-use crate::recovery;
 use crate::security::authenticator::Authenticator;
 use crate::security::certificate_reload::{CurrentTls, Renewal};
 use crate::security::passwords::Passwords;
 use crate::security::providers::Providers;
 use crate::storage::clone_detection::{self, Pod};
 use crate::storage::data_dir::DataDir;
-use crate::storage::demotion_cleanup;
 use crate::storage::disk_metrics::{DiskMeter, MeasuredFiles};
 use crate::storage::disk_space::{DiskStats, measure};
 use crate::storage::journal_thread::{self, JournalPauser, LAST_CHECKPOINTS_WITHIN};
+use crate::storage::wipe_demoted_primary;
 use crate::threads::disk_readers::Readers;
 use crate::threads::event_loop::{Core, Ended, Services};
 use crate::threads::event_loop_inbox::{Arrival, Inbox, Lanes};
@@ -131,9 +131,9 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     if let Some(pod) = Pod::own() {
         pod.claim(data_dir.path(), &config.advertise, !belongs_to_a_cluster(&recovered))?;
     }
-    if let Some(own) = membership_of(&recovered).filter(|own| demotion_cleanup::is_demoted(&own.cluster_id)) {
+    if let Some(own) = membership_of(&recovered).filter(|own| wipe_demoted_primary::is_demoted(&own.cluster_id)) {
         drop((journal, recovered));
-        demotion_cleanup::drop_journal(&data_dir, &own.cluster_id)?;
+        wipe_demoted_primary::drop_journal(&data_dir, &own.cluster_id)?;
         (journal, recovered) = open_journal(&data_dir, config, metrics.disk.clone())?;
     }
     for finding in &recovered.findings {
@@ -144,7 +144,7 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     let is_blank = !belongs_to_a_cluster(&recovered);
     restore_from_files::clean_up_at_start(data_dir.path(), is_blank)?;
     if let Some(own) = membership_of(&recovered) {
-        recovery::force_recover_data_dirs::clean_up_at_start(data_dir.path(), own.cluster_epoch);
+        quorum_loss_recovery::force_recover_data_dirs::clean_up_at_start(data_dir.path(), own.cluster_epoch);
     }
     let opened = CancellationToken::new();
     let open = opened.clone();
@@ -385,7 +385,7 @@ impl Process<'_> {
             now: clock.now(),
             wall_ms: wall_ms(),
         };
-        let memory_limit = memory::limit_bytes();
+        let memory_limit = memory_usage_and_limit::limit_bytes();
         let member = Member::new(self.member_config(memory_limit), start).map_err(|error| {
             let remedy = "start the version of holdfast-broker that wrote it; nothing was deleted";
             Failure::new(ExitKind::Data, format!("{}: {error}", self.data_dir.path().display()), remedy)
@@ -532,7 +532,7 @@ impl Process<'_> {
             workers: self.workers(),
             holds_version: self.config.canary.is_some_and(|canary| canary.hold_machine_version),
             recover_after: self.config.recover_after(),
-            recovered_with: recovery::force_recover_data_dirs::recovered_with(self.data_dir.path()),
+            recovered_with: quorum_loss_recovery::force_recover_data_dirs::recovered_with(self.data_dir.path()),
             anonymous_user: self.config.clients.as_ref().and_then(|clients| clients.anonymous_user.clone()),
             anonymous_password: self.config.clients.as_ref().and_then(|clients| clients.anonymous_password.clone()),
             accepts_tokens: self.config.accepts_tokens(),
@@ -605,7 +605,7 @@ impl Process<'_> {
         if self.config.listeners.admin != Listen::Off {
             let router = admin::routes::router(inbox.clone(), data_dir.clone(), disk.clone())
                 .merge(admin::cluster_recovery::router(inbox.clone(), data_dir.clone(), pauser.clone(), end_process));
-            let restore = admin::restore::router(inbox.clone(), data_dir.clone(), pauser, end_process)?;
+            let restore = admin::bootstrap_from_backup::router(inbox.clone(), data_dir.clone(), pauser, end_process)?;
             let router = router.merge(restore);
             let router = router.merge(admin::restore_in_place::router(inbox.clone(), data_dir.clone()));
             let router = router.merge(admin::backup::router(inbox.clone(), data_dir.clone(), holds));
@@ -665,7 +665,7 @@ fn listen_for_stop(runtime: &Runtime) -> Result<Stop, Failure> {
         }
         if !runs.load(Ordering::Relaxed) {
             tracing::info!("told to stop before the member runs");
-            log_output::flush();
+            lossy_stderr_writer::flush();
             std::process::exit(0);
         }
         told.cancel();
@@ -704,7 +704,7 @@ fn end_process(failure: Failure) {
         ExitKind::Temporary => tracing::info!("{failure}"),
         _ => tracing::error!("{failure}"),
     }
-    log_output::flush();
+    lossy_stderr_writer::flush();
     std::process::exit(failure.kind.code().into());
 }
 

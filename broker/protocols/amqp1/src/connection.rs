@@ -237,8 +237,13 @@ impl ProtocolAdapter for Amqp1 {
             Event::Link { channel, event } => self.link_event(channel, event, session),
             Event::Delivered { channel, tag, redelivered, message, .. } => {
                 if let Some(link) = self.outbound.get_mut(&channel).filter(|_| session.takes_deliveries()) {
-                    link.push(Some(tag), crate::message::encode(&message, redelivered), &mut self.transport, session)
-                        .unwrap_or_else(|refusal| self.end_link(channel, Some(refusal.into()), session));
+                    link.push(
+                        Some(tag),
+                        crate::message_conversion::encode(&message, redelivered),
+                        &mut self.transport,
+                        session,
+                    )
+                    .unwrap_or_else(|refusal| self.end_link(channel, Some(refusal.into()), session));
                 }
             }
             Event::Cancelled { channel } => {

@@ -10,7 +10,7 @@ use crate::address::{Address, MANAGEMENT, encoded, of_queue, short};
 use crate::codec::{Kind, OutValue, Value};
 use crate::error::{invalid, no_queue, required, unsupported};
 use crate::link_lifecycle::{Attach, OwnedQueue, declare_temporary, delete_queue, is_topic};
-use crate::message::field_of;
+use crate::message_conversion::field_of;
 use crate::outbound_links::Feed;
 
 /// A source while its link is being attached.

@@ -14,7 +14,7 @@ use crate::address::short;
 use crate::codec::{AMQP_HEADER, Kind, OutValue, SASL_HEADER, Value};
 use crate::connection::{Amqp1, Phase};
 use crate::error::{Amqp1Error, invalid, required, unexpected};
-use crate::message::table_of;
+use crate::message_conversion::table_of;
 use crate::session_flow_control::max_channels;
 
 /// RabbitMQ's clients demand 4.0, and renew tokens from 4.1 on.

@@ -20,7 +20,7 @@ use crate::codec::{Kind, OutValue, Value};
 use crate::connection::Amqp1;
 use crate::error::{Amqp1Error, invalid, required, unexpected, unsupported};
 use crate::management_and_txn_requests::{MAX_REQUEST_BYTES, MAX_REQUESTS};
-use crate::message::Sections;
+use crate::message_conversion::Sections;
 use crate::session_flow_control::{ACCEPTED, LinkNumbers, Transport};
 use crate::transactions::TransactionId;
 

@@ -42,7 +42,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `codec` | values and frames |
-//! | `message` | a message's sections as a stored message, and back |
+//! | `message_conversion` | a message's sections as a stored message, and back |
 //! | `address`, `error` | what addresses mean; error conditions |
 //! | `connection`, `handshake` | who gets which frame and event; SASL and `open` |
 //! | `session_flow_control` | sessions, their windows, and the frames that leave |
@@ -68,7 +68,7 @@ mod inbound_links;
 mod link_lifecycle;
 mod management;
 mod management_and_txn_requests;
-mod message;
+mod message_conversion;
 mod outbound_links;
 mod session_flow_control;
 mod transactions;
@@ -78,4 +78,4 @@ mod transactions;
 mod tables;
 
 pub use connection::Amqp1;
-pub use message::{plain_text, text_properties};
+pub use message_conversion::{plain_text, text_properties};

@@ -23,7 +23,7 @@ use crate::address::{decoded, encoded, short};
 use crate::codec::{Kind, OutValue, Value};
 use crate::error::{invalid, no_queue, required};
 use crate::link_lifecycle::delete_queue;
-use crate::message::{Sections, table_of};
+use crate::message_conversion::{Sections, table_of};
 
 /// What must be remembered of a request in order to respond to it.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use crate::connection::Amqp1;
 use crate::error::{Amqp1Error, invalid, over_limit, unexpected};
 use crate::inbound_links::{Delivery, Target};
 use crate::management::{self, Operation, Response};
-use crate::message::Sections;
+use crate::message_conversion::Sections;
 use crate::outbound_links::Feed;
 use crate::session_flow_control::{ACCEPTED, LinkNumbers};
 

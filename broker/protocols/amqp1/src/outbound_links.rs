@@ -194,7 +194,7 @@ impl Outbound {
         session: &mut Session,
     ) -> Result<(), Refusal> {
         for Browsed { place, redelivered, message } in page {
-            self.push(None, crate::message::encode(message, *redelivered), transport, session)?;
+            self.push(None, crate::message_conversion::encode(message, *redelivered), transport, session)?;
             if let Some(Feed::Browser { after, .. }) = &mut self.feed {
                 *after = Some(*place);
             }

@@ -42,7 +42,7 @@
 //! |---|---|
 //! | `codec`, `messages`, `supported_apis`, `frames` | the wire format: values, each message's fields, versions and headers, frames |
 //! | `error` | Kafka's error codes |
-//! | `sasl` | the messages of PLAIN and OAUTHBEARER |
+//! | `sasl_credential_parsing` | the messages of PLAIN and OAUTHBEARER |
 //! | `records` | record batches: checks, compression, conversion to and from AMQP |
 //! | `topics` | streams as topics; the requests that describe and change them |
 //! | `groups` | the coordinator of consumer groups and transactions |
@@ -57,7 +57,7 @@ pub mod frames;
 pub mod groups;
 pub mod messages;
 pub mod records;
-pub mod sasl;
+pub mod sasl_credential_parsing;
 pub mod supported_apis;
 pub mod topics;
 

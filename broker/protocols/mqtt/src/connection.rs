@@ -14,11 +14,11 @@ use holdfast_session::{Needs, Refusal};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::Packet;
 
-use crate::blocked_publisher::Blocked;
 use crate::codec::Codec;
 use crate::connect_disconnect::Negotiated;
 use crate::delivery::Deliveries;
 use crate::durability_barrier::{Barrier, Traffic};
+use crate::packets_allowed_while_blocked::Blocked;
 use crate::publish::{Publishes, Receipt};
 use crate::reason_codes::{MqttError, Reason};
 use crate::subscriptions::{RequestedFilter, Subscription, Subscriptions};

@@ -42,10 +42,9 @@
 //! | `publish`, `publishes_awaiting_routing`, `inbound_qos2` | messages from the client; those that wait to be routed; their QoS 2 |
 //! | `subscriptions`, `delivery` | `SUBSCRIBE`; live and retained messages to the client |
 //! | `durability_barrier` | packets that wait until packet ids are durable |
-//! | `blocked_publisher` | the packets that are still read during an alarm |
+//! | `packets_allowed_while_blocked` | the packets that are still read during an alarm |
 //! | `sys_topics` | the topics below `$SYS` |
 
-mod blocked_publisher;
 mod codec;
 mod connect_disconnect;
 mod connection;
@@ -54,6 +53,7 @@ mod durability_barrier;
 mod inbound_qos2;
 mod message_conversion;
 mod packet_fixups;
+mod packets_allowed_while_blocked;
 mod publish;
 mod publishes_awaiting_routing;
 mod reason_codes;

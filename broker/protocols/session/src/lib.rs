@@ -8,13 +8,13 @@
 pub mod adapter;
 pub mod amqp1_preserved_fields;
 mod channel;
-mod channel_errors;
 mod channel_methods;
-mod client_disconnect;
+mod close_channel_on_error;
 mod config;
 mod confirms;
 mod connection;
-mod engine_requests;
+mod drain_after_disconnect;
+mod engine_request_types;
 mod error;
 mod frame_assembly;
 mod frame_dispatch;
@@ -24,16 +24,16 @@ mod heartbeat;
 mod management_view;
 pub mod mqtt_engine_calls;
 mod outbox;
-mod per_protocol_flags;
+mod protocol_differences;
 mod sasl;
 mod unacked;
 
 pub use config::Config;
 pub use connection::Connection;
-pub use engine_requests::{
+pub use engine_request_types::{
     Call, ChannelId, Credentials, Delivery, LostReason, Mechanism, Outcome, Publish, QueuePosition, Refusal, Reply,
     Request, Settle, TaggedPosition,
 };
 pub use error::AmqpError;
 pub use management_view::{ChannelView, ConsumerView, HandshakeView};
-pub use per_protocol_flags::Needs;
+pub use protocol_differences::Needs;

@@ -12,6 +12,7 @@ macro_rules! planted_bug {
 }
 
 pub mod client;
+mod declare_and_rewrite;
 pub mod deduplication;
 pub mod egress_guard;
 pub mod federation;
@@ -19,7 +20,6 @@ pub mod link_behavior;
 pub mod link_config;
 pub mod parameters;
 mod runner;
-mod shovel_behavior;
 pub mod status;
 pub mod uri;
 

@@ -8,7 +8,7 @@ use holdfast_engine::admin::AdminAction;
 use super::{MembershipChange, MembershipRun, SECOND_US};
 use crate::Violation;
 use crate::client::{Client, Role};
-use crate::diverged_replicas::{pass, until};
+use crate::diverged_disks_scenario::{pass, until};
 use crate::dynamic_faults::FaultKind;
 use crate::world::MEMBERS;
 

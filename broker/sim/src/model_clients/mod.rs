@@ -104,7 +104,7 @@ pub enum Program {
     /// Uses queues with several features at once, and publishes in every way.
     Combining,
     /// Refuses messages whose queue has a dead-letter exchange with several queues.
-    Mourner,
+    DeadLetterChecker,
     /// Asks, and gets the answers without a queue.
     Asker,
     /// Answers the requests of askers.
@@ -154,7 +154,7 @@ impl ModelClient {
             Program::Committing => Box::pin(amqp_transactions::live(amqp)),
             Program::Working => Box::pin(job_worker::live(amqp)),
             Program::Combining => Box::pin(feature_combinations::live(amqp)),
-            Program::Mourner => Box::pin(dead_letters::live(amqp)),
+            Program::DeadLetterChecker => Box::pin(dead_letters::live(amqp)),
             Program::Asker => Box::pin(rpc_client::live(amqp, shared_model)),
             Program::Answerer => Box::pin(rpc_server::live(amqp, shared_model)),
             Program::StreamWriter => Box::pin(StreamClient { amqp, shared_model }.live(stream_writer::write)),

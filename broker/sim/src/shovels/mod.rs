@@ -6,7 +6,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `topologies` | the ways that messages can take, and how each is set up |
-//! | `run_plan` | which flows and faults a seed has |
+//! | `scenario_generator` | which flows and faults a seed has |
 //! | `link_faults` | the faults of links, and of the members that have a part in them |
 //! | `cluster_pair` | both clusters in one virtual time; tells the ledgers of destinations what sources have confirmed |
 //! | `backlog` | the end of a run: a shovel from an exchange is interrupted while it is blocked |
@@ -15,14 +15,14 @@
 mod backlog;
 mod cluster_pair;
 mod link_faults;
-mod run_plan;
+mod scenario_generator;
 mod topologies;
 mod wan;
 
 use holdfast_shovel::status::State;
 
 pub use link_faults::LinkFault;
-pub use run_plan::plan;
+pub use scenario_generator::plan;
 pub(crate) use topologies::policy;
 
 use crate::Violation;

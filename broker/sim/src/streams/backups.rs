@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use holdfast_engine::admin::AdminAction;
 use holdfast_engine::backup::{BarrierRequest, Manifest};
 use holdfast_journal::HoldingFileSystem;
-use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
+use holdfast_recovery::journal_file_holds::{MANIFEST, contents, read_file, verify};
 use holdfast_recovery::restore::HoldCopy;
 
 use super::history_checker::{RequiredState, Stream, StreamHistory};
 use crate::Violation;
 use crate::disk::SimDisk;
-use crate::diverged_replicas::pass;
+use crate::diverged_disks_scenario::pass;
 use crate::ledger::{MessageId, decode_body};
 use crate::restore_into_new_cluster::copy_of;
 use crate::run_plan::SECOND_US;

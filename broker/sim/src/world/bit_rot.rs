@@ -46,7 +46,7 @@ pub struct Repairs {
     /// The number of replicas that were repaired in place, including those at a start.
     pub repaired: u64,
     /// The number of replicas that were given up, and copied as a whole.
-    pub copied_again: u64,
+    pub copied_anew: u64,
     /// Replicas whose code panicked, and that began again from their disk.
     pub panicked: u64,
     /// Old messages that leaders have moved out of sparse entries.
@@ -57,7 +57,7 @@ impl Repairs {
     pub fn add(&mut self, metrics: &Metrics) {
         self.found += metrics.journal_damages;
         self.repaired += metrics.replicas_repaired;
-        self.copied_again += metrics.replicas_quarantined;
+        self.copied_anew += metrics.replicas_quarantined;
         self.panicked += metrics.replicas_panicked;
         self.repacked_bytes += metrics.repacked_bytes;
     }

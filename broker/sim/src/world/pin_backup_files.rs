@@ -8,7 +8,7 @@ use holdfast_engine::Input;
 use holdfast_engine::backup::{HoldCommand, HoldResult, RaftGroupCut};
 use holdfast_journal::filesystem_conformance::forgetting_holds;
 use holdfast_journal::{FileSystem, HeldFile, HoldingFileSystem};
-use holdfast_recovery::holds::{self, HoldRecord};
+use holdfast_recovery::journal_file_holds::{self, HoldRecord};
 
 use super::{Event, World};
 use crate::Violation;
@@ -63,7 +63,7 @@ impl World {
                 let is_planted = self.mutation == Some(Mutation::HeldSegmentReused);
                 let held = if is_planted { forgetting_holds(&running.journal, make) } else { make() };
                 let noted = held.and_then(|(directory, files)| {
-                    holds::write_record(&directory, &note).map_err(|error| error.to_string())?;
+                    journal_file_holds::write_record(&directory, &note).map_err(|error| error.to_string())?;
                     Ok((directory, files))
                 });
                 match noted {
@@ -78,12 +78,13 @@ impl World {
             }
             HoldCommand::Store { barrier, hold, manifest } => {
                 let stored = process.disk.open_hold(&hold);
-                let stored = stored.and_then(|hold| holds::write_file(&hold, holds::MANIFEST, &manifest));
+                let stored = stored
+                    .and_then(|hold| journal_file_holds::write_file(&hold, journal_file_holds::MANIFEST, &manifest));
                 HoldResult::Stored { barrier, outcome: stored.map_err(|error| error.to_string()) }
             }
             HoldCommand::Release { barrier, hold } => {
                 // If the disk is dying, the hold stays until it expires.
-                let _ = holds::release(&process.disk, &hold, barrier);
+                let _ = journal_file_holds::release(&process.disk, &hold, barrier);
                 return Ok(());
             }
         };
@@ -95,7 +96,7 @@ impl World {
         let is_same = process.life == life;
         let Some(running) = process.running.as_mut().filter(|_| is_same) else { return Ok(()) };
         let Described { barrier, name, hold, files, places } = described;
-        let part = holds::describe(name, hold, files, places, &mut running.checksum_cache)
+        let part = journal_file_holds::describe(name, hold, files, places, &mut running.checksum_cache)
             .map(|part| part.to_bytes())
             .map_err(|error| error.to_string());
         // It is only a cache.
@@ -114,6 +115,6 @@ impl World {
     pub(super) fn expire_holds(&mut self, member: usize, at_start: bool) {
         let wall = self.wall_ms(member);
         // If the disk is dying, the holds are removed at the next start.
-        let _ = holds::remove_expired(&self.processes[member].disk, wall, at_start);
+        let _ = journal_file_holds::remove_expired(&self.processes[member].disk, wall, at_start);
     }
 }

@@ -5,7 +5,7 @@ use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key}
 use holdfast_journal::{
     Batch, BatchId, FileSystem, Finding, HoldingFileSystem, Journal, JournalConfig, JournalError, Op,
 };
-use holdfast_recovery::holds::{HoldRecord, remove_expired, write_record};
+use holdfast_recovery::journal_file_holds::{HoldRecord, remove_expired, write_record};
 use holdfast_sim::disk::SimDisk;
 
 use crate::damage::filled;

@@ -118,7 +118,7 @@ fn most_damage_on_running_members_is_repaired_in_place() {
         let summary = Run::new(Profile::Rot, seed).play(None);
         let summary = summary.unwrap_or_else(|failure| panic!("{}\n{}", failure.what, failure.trace.join("\n")));
         repaired += summary.repairs.repaired;
-        copied_again += summary.repairs.copied_again;
+        copied_again += summary.repairs.copied_anew;
     }
     assert!(repaired > 2 * copied_again, "{repaired} replicas were repaired and {copied_again} copied anew");
 }

@@ -8,7 +8,7 @@ use holdfast_journal::{FileSystem, StoredFile};
 use holdfast_machines::codec::Message;
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::RaftGroupId;
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_recovery::restore::{HoldCopy, check};
 use holdfast_sim::client::Role;
 use holdfast_sim::disk::SimDisk;

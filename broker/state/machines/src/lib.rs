@@ -7,10 +7,9 @@ pub mod codec;
 pub mod command_deduplication;
 pub mod field_table;
 pub mod ids;
-pub mod in_place_restore_requests;
+pub mod in_place_restore_types;
 pub mod invariant;
 pub mod machine;
-pub mod memory_accounts;
 pub mod meta;
 #[cfg(feature = "mutants")]
 pub mod mutants;
@@ -20,6 +19,7 @@ mod prefix_compressed_map;
 pub mod queue;
 mod router;
 mod snapshot;
+pub mod tenant_memory_accounts;
 pub mod time;
 mod version;
 

@@ -136,7 +136,7 @@ impl MachineVersion {
     pub const MESSAGE_GROUPS: MachineVersion = MachineVersion(11);
     /// Queues can be paused, and browsed by clients. They record the time of each delivery, and leaders list these.
     pub const MESSAGE_OPERATIONS: MachineVersion = MachineVersion(11);
-    /// Members accept [`crate::in_place_restore_requests::RestoreStep::Pause`].
+    /// Members accept [`crate::in_place_restore_types::RestoreStep::Pause`].
     pub const RESTORED_PAUSES: MachineVersion = MachineVersion(12);
     /// Adds [`crate::queue::QueueCommand::Repack`], and the places of repacked messages in snapshots.
     pub const REPACKING: MachineVersion = MachineVersion(12);

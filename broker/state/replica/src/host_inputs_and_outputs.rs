@@ -4,8 +4,8 @@ use bytes::Bytes;
 use holdfast_journal::{Batch, Incarnation as JournalIncarnation, Location, RaftGroupKey, ReadError};
 use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
 
-use crate::envelope::Envelope;
 use crate::log::background_snapshot_codec::Encoding;
+use crate::wire_messages::Envelope;
 
 pub fn group_key(group: RaftGroupId, incarnation: Incarnation) -> RaftGroupKey {
     let incarnation = JournalIncarnation { counter: incarnation.counter, nonce: incarnation.nonce };

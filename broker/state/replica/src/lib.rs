@@ -12,7 +12,7 @@
 //! - The *generation* is the number of a replica in its group: 0 for all initial replicas, and the next number for
 //!   each replica that is added later, on whichever member.
 //!
-//! `host_inputs_and_outputs` and `config` hold what callers see, and `envelope` what members send each other.
+//! `host_inputs_and_outputs` and `config` hold what callers see, and `wire_messages` what members send each other.
 //!
 //! | folder | holds |
 //! |---|---|
@@ -44,7 +44,6 @@ mod archive;
 mod byte_codec;
 mod config;
 mod elections;
-mod envelope;
 mod forced_recovery;
 mod group;
 mod host;
@@ -54,12 +53,12 @@ mod membership;
 mod overload_protection;
 mod repair;
 mod snapshot;
+mod wire_messages;
 
 pub use archive::export::{Content, ExportBudget, LogExtent, MachineAt, PinId, Record, StatePiece};
 pub use archive::log_retention::RetainedForArchive;
 pub use archive::report_log_positions::ReplicaPosition;
 pub use config::HostConfig;
-pub use envelope::{ENVELOPE_VERSION, Envelope, EnvelopeError};
 pub use forced_recovery::forced_takeover::{NextIncarnation, TakeoverError};
 pub use forced_recovery::read_offline_replica::{Loss, RaftGroupCopy, Tail, VoterSets, new_incarnation_ops};
 pub use forced_recovery::unusable_replica_error::CopyError;
@@ -78,3 +77,4 @@ pub use overload_protection::work_queue::GroupWorkQueue;
 pub use repair::divergence::{DivergedReplica, HealthyReplicas};
 pub use repair::stuck_replicas::STUCK_AFTER;
 pub use snapshot::disk_reservation::DiskReservations;
+pub use wire_messages::{ENVELOPE_VERSION, Envelope, EnvelopeError};

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     api::v1alpha1::object_labels,
     backup_recovery::restore_jobs::{BrokerJob, admin_args, backup_args, data, job, manifest},
-    resources::volume_snapshots::Source,
+    resources::volume_snapshot_checks::Source,
 };
 
 /// The Jobs that send the backup's snapshots. Empty without a source.

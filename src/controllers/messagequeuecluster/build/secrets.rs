@@ -16,7 +16,7 @@ use super::{
         validate::ValidatedCluster,
     },
     Object,
-    client_ca_bundle::{ClientCas, OVERLAP_ANNOTATION},
+    server_ca_bundle::{ClientCas, OVERLAP_ANNOTATION},
     shared,
 };
 use crate::{

@@ -14,7 +14,7 @@ use crate::{
     reconciler::blocked_reason::Blocker,
     resources::{
         jobs::observe::LoaderFacts,
-        volume_snapshots::{Source, SourceSnapshot},
+        volume_snapshot_checks::{Source, SourceSnapshot},
     },
 };
 

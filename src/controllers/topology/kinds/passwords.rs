@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256, Sha512};
 
-use crate::secrets::secret_text::{LONGEST_NAME, LONGEST_PASSWORD, NotOneLine, one_line, text};
+use crate::secrets::read_trimmed_values::{LONGEST_NAME, LONGEST_PASSWORD, NotOneLine, one_line, text};
 
 const SALT_BYTES: usize = 4;
 

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::topology::{DeclaredQueue, FederationSpec, NameReference, Ownership, ShovelSpec},
-    secrets::secret_text,
+    secrets::read_trimmed_values,
 };
 
 /// The URIs in a key of the link's Secret: one as a text, several as a list.
@@ -20,7 +20,7 @@ fn uris(inputs: &Inputs, secret: &NameReference, key: &'static str) -> Result<Va
     let problem = |problem| InvalidSpec::Uris { secret: secret.name.clone(), key, problem };
     let bytes =
         inputs.uris.and_then(|secret| secret.data.as_ref()?.get(key)).ok_or_else(|| problem(UriProblem::Missing))?;
-    let text = secret_text::text(&bytes.0).ok_or_else(|| problem(UriProblem::NotUtf8))?;
+    let text = read_trimmed_values::text(&bytes.0).ok_or_else(|| problem(UriProblem::NotUtf8))?;
     let uris: Vec<&str> = text.split([',', '\n']).map(str::trim).filter(|uri| !uri.is_empty()).collect();
     match uris.as_slice() {
         [] => Err(problem(UriProblem::Empty)),

@@ -7,7 +7,7 @@ use super::{
     BrokerObject, Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Password, Request, Restriction,
     Source,
     comparison::{differing, has_same_items},
-    limits,
+    limits_conversion,
     management_request::path,
 };
 use crate::api::v1alpha1::topology::{Ownership, SecretTemplate, UserSpec, UserTag};
@@ -36,10 +36,10 @@ impl BrokerObject for UserSpec {
     }
 
     fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
-        let too_new = self.limits.as_ref().filter(|_| machine_version < limits::WITH_QUOTAS);
+        let too_new = self.limits.as_ref().filter(|_| machine_version < limits_conversion::WITH_QUOTAS);
         (self.service_account_name.is_some() && machine_version < WITH_TOKENS)
             .then_some("serviceAccountName")
-            .or_else(|| limits::field_of(&too_new?.rates))
+            .or_else(|| limits_conversion::field_of(&too_new?.rates))
     }
 
     fn listings(&self) -> &'static [Listing] {
@@ -47,14 +47,14 @@ impl BrokerObject for UserSpec {
     }
 
     fn restriction(&self, inputs: &Inputs) -> Option<Restriction> {
-        Restriction::of_user(inputs.user, limits::of_user(self.limits.as_ref()))
+        Restriction::of_user(inputs.user, limits_conversion::of_user(self.limits.as_ref()))
     }
 
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let password = inputs.password.ok_or(InvalidSpec::NoPassword)?;
         let row = listed.row(&self.key(inputs.user)).unwrap_or_default();
         let tags = self.tags.iter().map(|tag| json!(tag)).chain(inputs.mark.map(|tag| json!(tag)));
-        let wanted = limits::of_user(self.limits.as_ref());
+        let wanted = limits_conversion::of_user(self.limits.as_ref());
         let changed = differing(&row["limits"], &wanted);
 
         let hash = row["password_hash"].as_str().unwrap_or_default();

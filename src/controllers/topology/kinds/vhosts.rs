@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{
     BrokerObject, Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Restriction,
     comparison::has_same_items,
-    limits,
+    limits_conversion,
     management_request::path,
     queues::{counts_path, deletion_if_empty},
 };
@@ -31,8 +31,12 @@ impl BrokerObject for VhostSpec {
     }
 
     fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
-        let too_new = self.limits.as_ref().filter(|_| machine_version < limits::WITH_QUOTAS)?;
-        too_new.stored_bytes.as_ref().map(|_| "limits.storedBytes").or_else(|| limits::field_of(&too_new.rates))
+        let too_new = self.limits.as_ref().filter(|_| machine_version < limits_conversion::WITH_QUOTAS)?;
+        too_new
+            .stored_bytes
+            .as_ref()
+            .map(|_| "limits.storedBytes")
+            .or_else(|| limits_conversion::field_of(&too_new.rates))
     }
 
     fn keeps_messages(&self) -> bool {
@@ -44,7 +48,7 @@ impl BrokerObject for VhostSpec {
     }
 
     fn restriction(&self, inputs: &Inputs) -> Option<Restriction> {
-        Restriction::of_vhost(&self.name, limits::of_vhost(self.limits.as_ref(), inputs.team_limits))
+        Restriction::of_vhost(&self.name, limits_conversion::of_vhost(self.limits.as_ref(), inputs.team_limits))
     }
 
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
@@ -65,8 +69,8 @@ impl BrokerObject for VhostSpec {
             names.extend(((row["tracing"] == true) != self.tracing).then_some("tracing"));
         }
         if inputs.mark.is_none() || inputs.team_limits.is_some() {
-            let wanted = limits::of_vhost(self.limits.as_ref(), inputs.team_limits);
-            set_limits = limits::request_for_vhost(&self.name, &wanted, listed);
+            let wanted = limits_conversion::of_vhost(self.limits.as_ref(), inputs.team_limits);
+            set_limits = limits_conversion::request_for_vhost(&self.name, &wanted, listed);
             names.extend(set_limits.as_ref().map(|_| "limits"));
         }
         let requests = [Request::put(path(&["vhosts", &self.name]), body)].into_iter().chain(set_limits).collect();

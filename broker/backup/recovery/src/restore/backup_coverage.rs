@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_journal::FileSystem;
 use holdfast_manifests::manifest::{GroupEntry, Manifest, MemberEntry};
 
-use crate::holds::{Problem, damage_in};
+use crate::journal_file_holds::{Problem, damage_in};
 
 /// A copy of one member's hold.
 #[derive(Clone, Debug)]

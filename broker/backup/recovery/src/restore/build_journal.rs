@@ -66,7 +66,7 @@ pub fn build<T: FileSystem, F: FileSystem>(
 ) -> Result<Restored, RestoreError> {
     usable(manifest)?;
     let damages = damages(manifest, copies);
-    let words = |(member, problems): &(String, Vec<crate::holds::Problem>)| {
+    let words = |(member, problems): &(String, Vec<crate::journal_file_holds::Problem>)| {
         problems.iter().map(|problem| format!("{member}: {problem}")).collect::<Vec<_>>()
     };
     let damaged: Vec<String> = damages.iter().flat_map(words).collect();

@@ -10,14 +10,14 @@ use holdfast_journal::{
 use holdfast_machines::AnyMachine;
 use holdfast_machines::codec::message_at;
 use holdfast_machines::ids::{MessageRef, QueueId};
-use holdfast_machines::in_place_restore_requests::RestoredMessage;
+use holdfast_machines::in_place_restore_types::RestoredMessage;
 use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::queue::QueueMachine;
 use holdfast_manifests::manifest::{FileEntry, GroupEntry, Manifest, StateEntry};
 use holdfast_replica::{RaftGroupCopy, group_key};
 
 use super::{ArchivedGroup, HoldCopy, NAMED, RestoreError, listed, queues_of};
-use crate::holds::{Streams, damage_in, differs, state_of};
+use crate::journal_file_holds::{Streams, damage_in, differs, state_of};
 
 /// The approximate size of a message besides its body and properties, in bytes.
 const MESSAGE_BYTES: usize = 64;

@@ -13,7 +13,7 @@ use holdfast_manifests::member_identity::Identity;
 use holdfast_replica::{RaftGroupCopy, group_key};
 
 use super::{NewCluster, RestoreError};
-use crate::holds::{Streams, differs, state_of};
+use crate::journal_file_holds::{Streams, differs, state_of};
 
 /// Compares the journal in `files` with the manifest: the identity, the groups, and each queue's messages. The journal
 /// must contain nothing else, and none of the groups that [`super::build`] reported as `abandoned`.

@@ -12,7 +12,7 @@
 //!
 //! No member is stopped for this recovery. A group without a majority makes no progress anyway. Group 0 accepts a plan
 //! only if the queue's group has not begun another incarnation since. What members do about a new incarnation is in
-//! [`crate::backup_recovery::quorum_loss_restart`]. The recovery of a whole cluster, whose metadata have no majority,
+//! [`crate::backup_recovery::forced_raft_group_restart`]. The recovery of a whole cluster, whose metadata have no majority,
 //! is in `holdfast_recovery::forced_recovery`.
 //!
 //! The leader of group 0 recovers two kinds of queues without a request. The first kind are queues whose policies say
@@ -42,8 +42,8 @@ use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::pending_admin_requests::need_metadata;
 use crate::cx::Cx;
 use crate::io::{AdminRequestId, Severity};
-use crate::peer_protocol::quorum_loss_report::CopyReport;
 use crate::peer_protocol::raft_group_ids::GroupIncarnation;
+use crate::peer_protocol::surviving_replica_report::CopyReport;
 use crate::placement::Placer;
 use crate::placement::replica_lifecycle::is_given_up;
 

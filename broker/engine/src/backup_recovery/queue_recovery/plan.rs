@@ -15,8 +15,8 @@ use crate::api::queue_recovery_types::{
     BlockedQueue, DamagedQueue, KnownCopy, Outcome, Position, QueueInventory, QueuePlan, QueueScope,
     RaftGroupRecoveryPlan,
 };
-use crate::peer_protocol::quorum_loss_report::CopyReport;
 use crate::peer_protocol::raft_group_ids::GroupIncarnation;
+use crate::peer_protocol::surviving_replica_report::CopyReport;
 use crate::placement::replica_lifecycle::is_given_up;
 
 type ReportedCopies = BTreeMap<MemberId, Vec<CopyReport>>;

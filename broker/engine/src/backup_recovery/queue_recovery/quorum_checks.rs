@@ -7,7 +7,7 @@ use holdfast_machines::ids::ReplicaId;
 use holdfast_machines::meta::RaftGroupMetadata;
 use holdfast_replica::VoterSets;
 
-use crate::peer_protocol::quorum_loss_report::CopyReport;
+use crate::peer_protocol::surviving_replica_report::CopyReport;
 
 /// The memberships of a group that may be in force, by the index of the change that led to each.
 pub(super) struct Memberships {

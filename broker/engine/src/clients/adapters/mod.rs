@@ -4,13 +4,13 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `protocol_selection` | makes a session speak STOMP, MQTT or AMQP 1.0 |
+//! | `attach_to_session` | makes a session speak STOMP, MQTT or AMQP 1.0 |
 //! | `mqtt` | client ids, wills and retained messages |
 //! | `amqp1_metadata_requests`, `amqp1_text_bodies` | AMQP 1.0: what its links ask of the metadata; its string bodies for other protocols |
 //! | `shovel_deduplication` | the marks by which links between Holdfast clusters avoid duplicates |
 
 pub(super) mod amqp1_metadata_requests;
 pub(crate) mod amqp1_text_bodies;
+pub(super) mod attach_to_session;
 pub(crate) mod mqtt;
-pub(super) mod protocol_selection;
 pub(crate) mod shovel_deduplication;

@@ -8,7 +8,7 @@
 
 use std::cmp::Reverse;
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::Connections;

@@ -11,7 +11,7 @@ use holdfast_machines::time::Instant;
 use holdfast_session::{Call, ChannelId, Config, Connection, Mechanism, Refusal, Reply, Request, Settle};
 
 use crate::clients::Connections;
-use crate::clients::adapters::protocol_selection::VersionRequirement;
+use crate::clients::adapters::attach_to_session::VersionRequirement;
 use crate::clients::adapters::shovel_deduplication::{Forwarder, version_for_links};
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::connection_info::Endpoint;

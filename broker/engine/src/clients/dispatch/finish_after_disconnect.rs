@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::{Call, Request};
 

@@ -9,15 +9,15 @@
 //! | `resume_throttled_connections` | the requests that wait for quotas |
 //! | `channel_methods` | synchronous methods, and their replies |
 //! | `queue_responses` | confirms, replies and deliveries from groups |
-//! | `pending_work` | work that takes several rounds |
+//! | `resume_pending_work` | work that takes several rounds |
 //! | `teardown`, `finish_after_disconnect` | ends of sessions; the last requests of clients that have closed their socket |
 
 mod authorization_preflight;
 mod channel_methods;
 mod deferred_requests;
 pub(super) mod finish_after_disconnect;
-mod pending_work;
 mod queue_responses;
 mod request_loop;
+mod resume_pending_work;
 pub(crate) mod resume_throttled_connections;
 mod teardown;

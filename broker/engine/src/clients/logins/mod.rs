@@ -4,15 +4,15 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `admission_control` | new connections that wait for earlier logins |
+//! | `connection_storm_throttle` | new connections that wait for earlier logins |
 //! | `credentials` | what a client offers for its name |
 //! | `mqtt_identity_rules` | the login names and client ids of MQTT |
 //! | `token_expiry` | renewal and expiry of a connection's token |
 //! | `refusal_log` | the log lines about refused logins |
 //! | `connection_limits` | how many connections and channels a user or a virtual host may have |
 
-mod admission_control;
 mod connection_limits;
+mod connection_storm_throttle;
 pub(crate) mod credentials;
 pub(crate) mod mqtt_identity_rules;
 pub(crate) mod refusal_log;
@@ -55,7 +55,7 @@ pub(super) struct PendingLogin {
 
 #[derive(Default)]
 pub(crate) struct Logins {
-    pub(crate) admission: admission_control::Admission,
+    pub(crate) admission: connection_storm_throttle::Admission,
     pub(super) pending: BTreeMap<PasswordToken, PendingLogin>,
     pub(super) last_token: u64,
     pub(super) next_expiry_check: Instant,

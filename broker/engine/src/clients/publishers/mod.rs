@@ -6,15 +6,15 @@
 //! | file | holds |
 //! |---|---|
 //! | `transactions` | commits |
-//! | `closed_queues` | rejects publishes to queues that the operator is about to delete |
+//! | `queues_closed_for_deletion` | rejects publishes to queues that the operator is about to delete |
 //! | `direct_reply_to` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
 //! | `resolve_move_destination` | the messages that the management API moves |
 //! | `planted_bugs` | bugs for the simulator to find |
 
-mod closed_queues;
 pub(crate) mod direct_reply_to;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
+mod queues_closed_for_deletion;
 mod resolve_move_destination;
 pub(super) mod transactions;
 
@@ -40,10 +40,10 @@ use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::traffic_stats::ExchangeCounters;
 use crate::clients::gate::{ClientGate, route};
-use crate::clients::publishers::closed_queues::QueueClosures;
 use crate::clients::publishers::direct_reply_to::{
     DirectReplyResult, OfferedReplies, PendingReplyDeclare, check_reply_names,
 };
+use crate::clients::publishers::queues_closed_for_deletion::QueueClosures;
 use crate::clients::publishers::resolve_move_destination::target_of_move;
 use crate::clients::publishers::transactions::PendingCommit;
 use crate::clients::quotas::Quotas;

@@ -4,7 +4,7 @@
 //! In a full virtual host, a publish without [headroom](super::consumer_storage_overdraft) is rejected if its client can be told so and go
 //! on. Other publishes are blocked, unless they are in the way of what could free capacity.
 
-use holdfast_machines::memory_accounts::Owner;
+use holdfast_machines::tenant_memory_accounts::Owner;
 use holdfast_session::mqtt_engine_calls::{MqttCall, Retain};
 use holdfast_session::{Call, Request};
 

@@ -5,7 +5,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `rate_limits`, `token_bucket` | the two rates; how members share one |
+//! | `publish_rate_limits`, `token_bucket` | the two rates; how members share one |
 //! | `storage`, `consumer_storage_overdraft` | stored bytes; how far workers may exceed them |
 //! | `admission`, `throttled_publish_queue` | what happens to a session's request; the requests that wait |
 //! | `rejection` | how a client is told of a full virtual host |
@@ -16,7 +16,7 @@ pub(super) mod admission;
 mod consumer_storage_overdraft;
 mod flush_publishes_on_shutdown;
 mod non_amqp_throttling;
-mod rate_limits;
+mod publish_rate_limits;
 mod rejection;
 mod storage;
 pub(super) mod throttled_publish_queue;
@@ -25,8 +25,8 @@ mod token_bucket;
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_machines::ids::MemberId;
-use holdfast_machines::memory_accounts::Owner;
 use holdfast_machines::queue::QueueMachine;
+use holdfast_machines::tenant_memory_accounts::Owner;
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::clients::{Commands, Connections};
@@ -38,7 +38,7 @@ use crate::peer_protocol::quotas::{Amount, QuotaMessage};
 use crate::stats::QuotaUse;
 use flush_publishes_on_shutdown::ShutdownFlush;
 use non_amqp_throttling::ThrottleTicket;
-use rate_limits::RateLimits;
+use publish_rate_limits::RateLimits;
 use storage::StorageQuotas;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);

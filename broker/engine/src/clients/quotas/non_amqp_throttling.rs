@@ -2,7 +2,7 @@
 //!
 //! Such a connection buffers its own requests, so a ticket keeps its place among the connections that wait.
 
-use holdfast_machines::memory_accounts::Owner;
+use holdfast_machines::tenant_memory_accounts::Owner;
 use holdfast_machines::time::{Duration, Instant};
 
 use super::{Quotas, SlotOutcome, Verdict};

@@ -7,11 +7,11 @@ use holdfast_kafka::records::amqp_conversion::Audience;
 use holdfast_machines::planted_bug;
 
 use super::StreamReaderId;
+use super::consumer_start_offset::{OffsetLookup, WatchedStream};
 use super::kafka_batch_decoder::UnpackedBatches;
 use super::local_replica_reads::PendingReads;
+use super::nearest_replica_reads::Fetch;
 use super::read_cache::{Cache, CachedRecord, bytes_of};
-use super::replica_fetcher::Fetch;
-use super::start_and_end_offsets::{OffsetLookup, WatchedStream};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::peer_protocol::stream_reads::{Filter, Isolation, RangeStart, Removed, StreamId};

@@ -14,8 +14,8 @@
 //! | `management_api_reads` | messages from an offset or a time, for the management API |
 //! | `kafka_cursors`, `kafka_batch_decoder` | the cursors of Kafka connections; Kafka batches for all other readers |
 //! | `cursors` | gives a cursor its next messages, or lets its reader wait for them |
-//! | `start_and_end_offsets` | asks the leader where a reader begins and where the stream ends |
-//! | `replica_fetcher` | chooses the replica from which messages are read |
+//! | `consumer_start_offset` | asks the leader where a reader begins and where the stream ends |
+//! | `nearest_replica_reads` | chooses the replica from which messages are read |
 //! | `local_replica_reads` | reads this member's replica, for its own readers and for other gateways |
 //! | `reader_stats` | the numbers of readers, and where each one is |
 //! | `shovel_unread_count` | how much of a stream a link has not read yet |
@@ -24,6 +24,7 @@
 
 mod consume_arguments;
 mod consumer_lifecycle;
+mod consumer_start_offset;
 mod cursors;
 mod kafka_batch_decoder;
 pub(crate) mod kafka_cursors;
@@ -31,13 +32,12 @@ mod local_replica_reads;
 mod management_api_reads;
 pub(crate) mod memory_limits;
 mod named_consumers;
+mod nearest_replica_reads;
 #[cfg(feature = "mutants")]
 mod planted_bugs;
 mod read_cache;
 mod reader_stats;
-mod replica_fetcher;
 mod shovel_unread_count;
-mod start_and_end_offsets;
 
 use std::collections::BTreeMap;
 

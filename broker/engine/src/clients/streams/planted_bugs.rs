@@ -3,8 +3,8 @@
 use holdfast_machines::queue::{Stream, StreamStart};
 use holdfast_session::Outcome;
 
+use super::consumer_start_offset::WatchedStream;
 use super::local_replica_reads::own_stream;
-use super::start_and_end_offsets::WatchedStream;
 use crate::cluster::Cluster;
 use crate::peer_protocol::stream_reads::StreamId;
 

@@ -23,11 +23,11 @@ use crate::peer_protocol::dead_letter_backpressure::CapacityRequest;
 use crate::peer_protocol::health_samples::HealthSampleReport;
 use crate::peer_protocol::kafka::KafkaMessage;
 use crate::peer_protocol::payload_references::{PackMessage, ReferenceMessage};
-use crate::peer_protocol::quorum_loss_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 use crate::peer_protocol::quotas::QuotaMessage;
 use crate::peer_protocol::recovery_points::PointMessage;
 use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
 use crate::peer_protocol::stream_reads::ReaderMessage;
+use crate::peer_protocol::surviving_replica_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 use crate::peer_protocol::volume_report::VolumeReport;
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/internals/decisions.md, "One Raft group for each queue").

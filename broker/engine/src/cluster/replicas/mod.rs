@@ -6,12 +6,12 @@
 //! | `payload_cache` | payloads that the round robin of message groups needs again |
 //! | `known_leaders` | `KnownLeaders`: who leads each group |
 //! | `catch_up_progress` | reports the progress of replicas that are behind |
-//! | `divergence` | `DivergedReplicas`: replicas that have committed entries which their groups lack |
+//! | `quarantine_diverged` | `DivergedReplicas`: replicas that have committed entries which their groups lack |
 
 pub(crate) mod catch_up_progress;
-pub(crate) mod divergence;
 pub(crate) mod known_leaders;
 pub(crate) mod payload_cache;
+pub(crate) mod quarantine_diverged;
 pub(crate) mod worker_sharding;
 pub(crate) mod workers;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use holdfast_machines::ids::MemberId;
 use holdfast_machines::time::Duration;
 
-use crate::io::resource_usage::ResourceUsage;
+use crate::io::resource_usage_types::ResourceUsage;
 use crate::peer_protocol::health_samples::HealthSample;
 
 #[derive(Default)]

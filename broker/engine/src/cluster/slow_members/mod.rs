@@ -25,7 +25,7 @@ use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::io::Severity;
-use crate::io::resource_usage::ResourceUsage;
+use crate::io::resource_usage_types::ResourceUsage;
 use crate::peer_protocol::health_samples::{Cause, HealthSample, HealthSampleReport, SlowFinding, SpeedStatus};
 use health_sampler::HealthSampler;
 use peer_comparison::compare;

@@ -9,33 +9,33 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `group_records` | the live records of one group |
+//! | `live_records_per_group` | the live records of one group |
 //! | `segment_usage` | what is live in each segment, with totals and ordered sets |
 //! | `raft_groups_per_segment` | which groups have records in which segments |
 //! | `interleaving` | how finely groups interleave in a segment |
 //! | `verify_by_recount` | checks all of these in tests |
 
-mod group_records;
 mod interleaving;
+mod live_records_per_group;
 mod raft_groups_per_segment;
 mod segment_usage;
 pub(crate) mod verify_by_recount;
 
 pub(crate) use self::segment_usage::Candidates;
 
-use self::group_records::GroupAccount;
 use self::interleaving::{Interleaving, MIN_GROUPS};
+use self::live_records_per_group::GroupAccount;
 use self::raft_groups_per_segment::Presence;
 use self::segment_usage::{SegmentTable, SegmentUse};
+use crate::compact_index_collections::consecutive_entries::EntryRun;
+use crate::compact_index_collections::large_map_alias::LargeMap;
+use crate::compact_index_collections::live_set::RecordSize;
+use crate::compact_index_collections::range_set::RangeSet;
 use crate::format::record::{
     CheckpointMark, HardStatePayload, Kind, ListedGroup, Record, Summary, bare_record, corrupt_record, corruption_of,
     indexes_of, indexes_record,
 };
 use crate::format::segment::SealedSegment;
-use crate::indexes::consecutive_entries::EntryRun;
-use crate::indexes::large_map_alias::LargeMap;
-use crate::indexes::live_set::RecordSize;
-use crate::indexes::range_set::RangeSet;
 use crate::types::{Corruption, Incarnation, RaftGroupKey};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

@@ -2,7 +2,7 @@
 //!
 //! Both live and dead records count.
 
-use crate::indexes::large_map_alias::LargeMap;
+use crate::compact_index_collections::large_map_alias::LargeMap;
 use crate::types::RaftGroupKey;
 use std::collections::BTreeMap;
 

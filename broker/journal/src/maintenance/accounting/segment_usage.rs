@@ -3,7 +3,7 @@
 //!
 //! Running totals and ordered sets answer each query without walking all segments.
 
-use crate::indexes::large_map_alias::LargeMap;
+use crate::compact_index_collections::large_map_alias::LargeMap;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

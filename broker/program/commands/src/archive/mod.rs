@@ -1,5 +1,5 @@
 //! The commands that work with a cluster's archive, its continuous backup in object storage: `holdfast-broker archive`,
-//! `standby`, and restores from an archive.
+//! `standby_status_and_promote`, and restores from an archive.
 //!
 //! | file | holds |
 //! |---|---|
@@ -8,8 +8,8 @@
 //! | `list_verify` | `archive list` and `archive verify`, which read only the store |
 //! | `backup_and_handover` | `archive backup`, `release` and `hand-over`, which ask the cluster that writes the archive |
 //! | `check_safe_to_demote` | `archive check-demotion`: may a former primary drop its data? |
-//! | `standby` | `standby status`, `promote` and `cancel` |
-//! | `restore_in_place` | `restore queue` and `restore vhost` with `--archive` |
+//! | `standby_status_and_promote` | `standby status`, `promote` and `cancel` |
+//! | `restore_into_running_cluster` | `restore queue` and `restore vhost` with `--archive` |
 //! | `restore_lost_messages`, `report_unrestored_messages` | `restore lost-messages`; what it appends only on request |
 //! | `work_dir` | where they keep what they have read |
 
@@ -19,9 +19,9 @@ mod check_safe_to_demote;
 mod list_verify;
 pub(crate) mod options;
 mod report_unrestored_messages;
-pub(crate) mod restore_in_place;
+pub(crate) mod restore_into_running_cluster;
 pub(crate) mod restore_lost_messages;
-pub mod standby;
+pub mod standby_status_and_promote;
 mod work_dir;
 
 use std::fmt::Display;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::check_recovery_point::ChosenPoint;
 use super::options::{StoreArgs, failure};
 use super::report_unrestored_messages::SkippedMessages;
-use super::restore_in_place::{failover_in, is_tail_complete};
+use super::restore_into_running_cluster::{failover_in, is_tail_complete};
 use super::work_dir::WorkDir;
 use super::{point_text, print};
 use crate::backup::restore::Format;

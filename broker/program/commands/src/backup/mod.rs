@@ -3,9 +3,9 @@
 pub mod restore;
 pub(crate) mod restore_client;
 mod restore_from_files;
-pub(crate) mod restore_in_place;
+pub(crate) mod restore_into_running_cluster;
 pub(crate) mod restore_push;
 pub(crate) mod select_streams_to_restore;
 mod source_options;
 pub(crate) mod stream_restore;
-pub(crate) mod verify;
+pub(crate) mod verify_data_directory;

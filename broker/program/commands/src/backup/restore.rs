@@ -24,7 +24,7 @@ use serde_json::json;
 use crate::archive::check_recovery_point::{ChosenPoint, described};
 use crate::archive::options::failure;
 use crate::archive::restore_lost_messages::{LostArgs, restore_lost};
-use crate::backup::restore_in_place::{
+use crate::backup::restore_into_running_cluster::{
     AbandonArgs, QueueArgs, TopicArgs, VhostArgs, abandon, restore_queue, restore_topic, restore_vhost,
 };
 use crate::backup::restore_push::{PushArgs, push};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_admin::{Encoded, StepDone, StreamsProgress, calls};
 use holdfast_journal::EntryReader;
 use holdfast_machines::MachineVersion;
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget};
 use holdfast_machines::meta::{Limits, MetaMachine, QueueInfo, Vhost};
 use holdfast_recovery::restore::{OpenQueue, RestoreError};
 use holdfast_server::fatal_error::{ExitKind, Failure};

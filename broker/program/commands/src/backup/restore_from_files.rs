@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_engine::backup::{GroupEntry, Manifest, QueueEntry};
 use holdfast_journal::RealFileSystem;
 use holdfast_machines::ids::QueueId;
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget};
 use holdfast_machines::meta::{InternalQueue, MetaMachine, Placement, StreamLayout};
 use holdfast_recovery::restore::{HoldCopy, OpenCopy, RestoreError, some_queues, usable};
 use holdfast_server::backup::open_backup_files::{hold_in, member_of};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
-use crate::backup::restore_in_place::{Scope, SourceArgs, vhost_of};
+use crate::backup::restore_into_running_cluster::{Scope, SourceArgs, vhost_of};
 use crate::backup::select_streams_to_restore::{self, SkippedStreams};
 use crate::backup::stream_restore::{self, StreamRestorer};
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::archive::check_recovery_point::named_within;
 use crate::archive::queues_text;
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
-use crate::backup::restore_in_place::{Kind, Scope, SourceArgs};
+use crate::backup::restore_into_running_cluster::{Kind, Scope, SourceArgs};
 
 /// The streams of what is restored. There are none if that is a queue, or is not in these metadata.
 pub fn layout_of(meta: &MetaMachine, scope: &Scope<'_>) -> StreamLayout {

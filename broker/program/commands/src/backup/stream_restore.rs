@@ -12,7 +12,7 @@ use holdfast_kafka::records::amqp_conversion::move_to_topic;
 use holdfast_kafka::records::{Builder, append_time};
 use holdfast_machines::codec::{Codec, Message};
 use holdfast_machines::ids::QueueId;
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredOffset};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredOffset};
 use holdfast_machines::meta::{StreamLayout, StreamRestoreCommand};
 use holdfast_machines::queue::{StreamDamage, StreamMessage, StreamOutline};
 use holdfast_recovery::restore::{ArchivedGroup, RestoreError};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use holdfast_server::monitoring::log_output;
+use holdfast_server::monitoring::lossy_stderr_writer;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 
 #[derive(Clone, Default)]
@@ -23,7 +23,7 @@ impl MemberLogs {
         let mut lines = BufReader::new(log).lines();
         while let Ok(Some(line)) = lines.next_line().await {
             if !(self.hides_warnings.load(Ordering::Relaxed) && is_warning(&line)) {
-                log_output::write(format!("[{name}] {line}\n").as_bytes());
+                lossy_stderr_writer::write(format!("[{name}] {line}\n").as_bytes());
             }
         }
     }

@@ -10,7 +10,7 @@ use holdfast_admin::{
     Health, MemberState, calls,
 };
 use holdfast_server::fatal_error::{ExitKind, Failure};
-use holdfast_server::monitoring::log_output;
+use holdfast_server::monitoring::lossy_stderr_writer;
 use holdfast_server::security::tls::Certificates;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -162,7 +162,9 @@ impl Supervisor {
         while let Some(Exit { number, status }) = self.exits.recv().await {
             let member = &self.layout.members[number];
             let pid = self.pids[number].take().unwrap_or_default();
-            log_output::write(format!("member {} (pid {pid}) ended: {}\n", member.name, in_words(&status)).as_bytes());
+            lossy_stderr_writer::write(
+                format!("member {} (pid {pid}) ended: {}\n", member.name, in_words(&status)).as_bytes(),
+            );
             self.layout.write_description(&self.pids)?;
             if self.respawn {
                 sleep(RESPAWN_AFTER).await;
@@ -224,7 +226,7 @@ impl Supervisor {
     async fn stop_all(&mut self) {
         self.signal_all(Signal::TERM);
         if timeout(STOP, self.all_ended()).await.is_err() {
-            log_output::write(format!("some members did not end within {STOP:?} and are killed\n").as_bytes());
+            lossy_stderr_writer::write(format!("some members did not end within {STOP:?} and are killed\n").as_bytes());
             self.signal_all(Signal::KILL);
             let _ = timeout(STOP, self.all_ended()).await;
         }

@@ -9,7 +9,6 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use tokio::sync::watch;
 
 use super::drain_attempt::{DrainAttempt, DrainOptions, Link, Verdict};
-use super::findings::{Blocker, Source};
 use super::formatting::{counted, grouped};
 use super::inventory::add_statistics;
 use super::management_client::Cluster;
@@ -18,6 +17,7 @@ use super::message_loss_checks::{Postponement, needs_slow_stats, reason_to_postp
 use super::progress::{Progress, Totals};
 use super::queue_info::{COUNTED, Queue, by_name};
 use super::shovels::{EXCHANGES, LEFT_RUNNING, SHOVELS, Shovels, scoped_name_of};
+use super::source_cluster_analysis::{Blocker, Source};
 
 const STEP: Duration = Duration::from_millis(250);
 /// All queues are counted at most this often, and for at most a fifth of the time.

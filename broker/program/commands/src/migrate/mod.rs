@@ -8,14 +8,13 @@
 //! |---|---|
 //! | `management_client`, `inventory`, `queue_info`, `formatting` | the way to a cluster, and what is read from both |
 //! | `definition_filter`, `import_definitions` | which definitions come over; their dry run and import |
-//! | `findings`, `plugin_compatibility`, `report` | what the report says, and its text |
+//! | `source_cluster_analysis`, `plugin_compatibility`, `report` | what the report says, and its text |
 //! | `shovels`, `message_loss_checks`, `drain_attempt`, `drain` | the shovel of a queue; when it may begin; when it ends; the loop over all queues |
 //! | `progress`, `message_counts` | what is shown meanwhile, and at the end |
 
 mod definition_filter;
 mod drain;
 mod drain_attempt;
-mod findings;
 mod formatting;
 mod import_definitions;
 mod inventory;
@@ -27,6 +26,7 @@ mod progress;
 mod queue_info;
 mod report;
 mod shovels;
+mod source_cluster_analysis;
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -109,7 +109,8 @@ pub async fn migrate(args: &MigrateArgs) -> Result<bool, Failure> {
     };
     let selection = Selection::of(&inventory);
     let preflighted = import_definitions::dry_run(&new, &selection.definitions).await?;
-    let (report, sources) = findings::of(&inventory, &selection, &preflighted, source.as_ref(), args.accept_loss);
+    let (report, sources) =
+        source_cluster_analysis::of(&inventory, &selection, &preflighted, source.as_ref(), args.accept_loss);
 
     print_line(&format!("From  {} at {}", inventory.old_title(), old.address));
     print_line(&format!("To    {} at {}", inventory.new_title(), new.address));

@@ -20,11 +20,11 @@ use serde_json::{Value as Json, json};
 use url::{Position, Url};
 
 use super::drain_attempt::Link;
-use super::findings::Source;
 use super::formatting::{items, shown, text};
 use super::import_definitions;
 use super::management_client::{Address, Cluster, url};
 use super::queue_info::QueueName;
+use super::source_cluster_analysis::Source;
 
 /// The beginning of the names of shovels and their exchanges.
 pub const PREFIX: &str = "holdfast-migrate.";

@@ -3,12 +3,12 @@
 //!
 //! - `password_file`, `acl_file`: read the two files.
 //! - `permissions`: the rules of one user as topic permissions.
-//! - `topic_filters`: one rule as a regular expression.
+//! - `topic_filter_to_regex`: one rule as a regular expression.
 
 mod acl_file;
 mod password_file;
 mod permissions;
-mod topic_filters;
+mod topic_filter_to_regex;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;

@@ -6,7 +6,7 @@
 use holdfast_machines::meta::{Pattern, Permission};
 
 use super::acl_file::{Access, Acl, Rule};
-use super::topic_filters::{Filter, with_name};
+use super::topic_filter_to_regex::{Filter, with_name};
 use super::{Remark, Remarks};
 
 const NOTHING: &str = "^$";

@@ -32,7 +32,7 @@ mod members;
 pub(crate) mod mutating_commands;
 mod options;
 pub(crate) mod plugins;
-mod shovel_federation;
+mod shovel_federation_control;
 mod show_memory_and_config;
 mod stream_trim_and_offsets;
 mod super_streams;
@@ -169,7 +169,7 @@ async fn answer(tool: Tool, args: &CtlArgs, config: LoadConfig<'_>) -> Result<(u
         Kind::Close => close_connections::close(args, &api, own_name).await,
         Kind::Definitions => definitions::execute(args, &api).await,
         Kind::Environment => show_memory_and_config::show(args, &api, config).await,
-        Kind::Links => shovel_federation::execute(args, &api).await,
+        Kind::Links => shovel_federation_control::execute(args, &api).await,
         Kind::StreamChange => stream_trim_and_offsets::execute(args, &api).await,
         Kind::Members => members::execute(args, &api).await,
         Kind::SuperStreams => super_streams::execute(args, &api).await,

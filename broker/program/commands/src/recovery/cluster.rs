@@ -11,8 +11,8 @@ use holdfast_recovery::forced_recovery::{FoundCopy, GroupPlan, Outcome, Plan, Pl
 use holdfast_server::clock_and_randomness::{random_u64, utc};
 use holdfast_server::config::utf8_utf16_decoding;
 use holdfast_server::fatal_error::{ExitKind, Failure};
-use holdfast_server::recovery::force_recover_data_dirs::{DirInventory, OLD_JOURNAL, StoppedDir};
-use holdfast_server::recovery::plan::{HashedPlan, nonce_of};
+use holdfast_server::quorum_loss_recovery::force_recover_data_dirs::{DirInventory, OLD_JOURNAL, StoppedDir};
+use holdfast_server::quorum_loss_recovery::forced_recovery_plan::{HashedPlan, nonce_of};
 use serde_json::{Value, json};
 
 use crate::recovery::queues::{RecoverQueuesCommand, recover_queues};

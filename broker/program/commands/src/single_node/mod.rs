@@ -10,8 +10,9 @@
 //! - `choose_data_dir`: where the data directory is.
 //! - `plugin_listeners`: the listeners for STOMP and MQTT.
 //! - `prepare_data_dir`: the files that this command adds to the data directory.
-//! - `startup`: what happens between the member's start and its first client.
+//! - `bootstrap_and_readiness`: what happens between the member's start and its first client.
 
+mod bootstrap_and_readiness;
 mod choose_data_dir;
 mod conf_files;
 mod env_vars;
@@ -20,7 +21,6 @@ mod kafka_listener;
 mod plugin_listeners;
 mod prepare_data_dir;
 mod rabbitmq_conf_mapping;
-mod startup;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -37,6 +37,7 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::memory_limit_bytes;
 use holdfast_server::run::{self, StartManagement};
 
+pub(crate) use bootstrap_and_readiness::wait_for_first_start;
 use choose_data_dir::IMAGE_VOLUME;
 pub use choose_data_dir::config_in_image;
 use conf_files::Conf;
@@ -44,7 +45,6 @@ use env_vars::Variables;
 use import_definitions::DefinitionsFile;
 use prepare_data_dir::Volume;
 use rabbitmq_conf_mapping::{Listener, Settings};
-pub(crate) use startup::wait_for_first_start;
 
 /// Where Compose files for RabbitMQ mount its configuration.
 const RABBITMQ_FOLDER: &str = "/etc/rabbitmq";
@@ -121,7 +121,7 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
     config.add_clients_of(&environment)?;
     let prepare = || {
         volume.prepare(&config)?;
-        Ok(startup::open(config.clone(), volume.clone(), settings, definitions))
+        Ok(bootstrap_and_readiness::open(config.clone(), volume.clone(), settings, definitions))
     };
     run::run_prepared(&config, management, prepare).map_err(|failure| match failure.kind {
         // The usual remedy names keys of a configuration file.

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::clients::connections::name_of;
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::{ApiResult, Management, Shared, json as answer, parse};
 
 pub(crate) fn router() -> Router<Arc<Management>> {

@@ -15,7 +15,7 @@ use holdfast_engine::admin::{
 use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Value as Json, json};
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, whole};

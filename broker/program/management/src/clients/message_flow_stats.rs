@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 
 use crate::Management;
 use crate::clients::connections::{channel_details, extend};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, flag};
 use crate::topology::queues::rates_json;

@@ -12,7 +12,7 @@ use holdfast_engine::admin::{ManagementAction, MemoryKind, OwnerMemoryUsage};
 use holdfast_machines::meta::CANARY_VHOST;
 use serde_json::json;
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{Listing, QueryParams};
 use crate::{ApiResult, Management, Shared};

@@ -15,11 +15,11 @@ use serde_json::{Value as Json, json};
 
 use crate::definitions::files;
 use crate::definitions::importer::Import;
-use crate::links::shovel_preflight;
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::QueryParams;
+use crate::shovels_and_federation::shovel_preflight;
 use crate::{ApiResult, Management, Shared, json as answer};
 
 pub(super) async fn check(

@@ -19,7 +19,7 @@ use crate::definitions::lazy_parser::Definitions;
 use crate::definitions::mosquitto_username_conflicts::NameClashes;
 use crate::definitions::object_parser::{declared, has_list, read, text};
 use crate::definitions::restrict_guest_to_localhost::{self, GuestAccess};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, flag};

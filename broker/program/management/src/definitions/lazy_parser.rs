@@ -11,7 +11,7 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use serde_json::{Deserializer, Value as Json};
 
-use crate::requests::json_memory_estimate::{self, MAX_EXTRA_BYTES};
+use crate::request_guards::json_memory_estimate::{self, MAX_EXTRA_BYTES};
 
 /// An export has about twenty keys.
 const MAX_KEYS: usize = 1000;

@@ -25,7 +25,7 @@ use holdfast_server::admin::policies_and_queues::policy as policy_json;
 use serde_json::{Map, Value as Json, json};
 
 use crate::definitions::importer::Import;
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::QueryParams;

@@ -18,7 +18,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 
 use crate::Management;
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 pub(crate) use holdfast_shovel::client::Content;
 

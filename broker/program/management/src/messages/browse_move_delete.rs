@@ -27,7 +27,7 @@ use crate::messages::move_in_batches::{Destination, PublishOutcome, UnackedMessa
 use crate::messages::moved_message_routing::{self, Mover};
 use crate::messages::publish_get_purge::{payload_of, properties_json};
 use crate::messages::select_by_id::{SelectedMessages, id_of, without_count};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::QueryParams;
 use crate::{ApiResult, Management, Shared, json as answer, parse};

@@ -11,7 +11,7 @@ use holdfast_machines::meta::{QueueKindRules, TOPICS_EXCHANGE};
 use crate::Management;
 use crate::messages::amqp_session::{AmqpSession, Content};
 use crate::messages::move_in_batches::{Destination, PublishOutcome, UnackedMessage};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 
 /// The address that a message must have in this queue, if MQTT clients read it.

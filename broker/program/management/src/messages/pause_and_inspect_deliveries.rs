@@ -17,7 +17,7 @@ use holdfast_machines::queue::{MessageGroupSummary, UnackedMessage, UnackedPlace
 use serde_json::{Value as Json, json};
 
 use crate::clients::connections::connection_name;
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::QueryParams;
 use crate::{ApiResult, Management, Shared, done, json as answer};

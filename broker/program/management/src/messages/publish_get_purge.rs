@@ -15,7 +15,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::messages::amqp_session::{AmqpSession, Content, short};
 use crate::messages::move_in_batches::{Destination, PublishOutcome};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::topology::exchanges::exchange_name;

@@ -10,7 +10,7 @@ use axum::routing::get;
 use holdfast_engine::admin::request_reply_pairs::manage;
 use serde_json::{Value as Json, json};
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::{ApiResult, Management, Shared, json as answer};
 
 pub(crate) fn router() -> Router<Arc<Management>> {

@@ -11,7 +11,7 @@ use holdfast_server::security::tls::CertificateExpiries;
 use serde_json::{Value as Json, json};
 
 use crate::monitoring::health::{failed, ok};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::{ApiResult, Shared};
 

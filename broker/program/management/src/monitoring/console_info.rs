@@ -9,7 +9,7 @@ use holdfast_engine::admin::{NameSelector, PermissionRecord};
 use holdfast_machines::meta::Permission::{Configure, Read, Write};
 use serde_json::json;
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::users::vhosts_users_permissions::permission_json;
 use crate::{ApiResult, Management, Shared, json as answer};
 

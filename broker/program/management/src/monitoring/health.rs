@@ -19,7 +19,7 @@ use serde_json::{Value as Json, json};
 
 use crate::messages::amqp_session::{AmqpSession, Content, short};
 use crate::monitoring::certificate_expiry;
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::{ApiResult, Management, Shared, json as answer};
 

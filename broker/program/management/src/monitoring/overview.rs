@@ -12,7 +12,7 @@ use holdfast_server::RABBITMQ_VERSION;
 use serde_json::{Map, Value as Json, json};
 
 use crate::clients::connections::extend;
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::whole;
 use crate::responses::pagination::{QueryParams, list, no_objects, one};

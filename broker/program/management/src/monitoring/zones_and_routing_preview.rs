@@ -16,7 +16,7 @@ use holdfast_engine::admin::{MembersReport, RepairReport, StreamDiskUsage, ZoneR
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::topology::exchanges::exchange_name;

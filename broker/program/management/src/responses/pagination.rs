@@ -17,7 +17,7 @@ use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Map, Value as Json, json};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, part};
 use crate::{ApiResult, json as answer};

@@ -8,7 +8,7 @@ use axum::extract::{Path, State};
 use axum::routing::{get, put};
 use serde_json::{Value as Json, json};
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, list, no_objects};
 use crate::{ApiResult, Management, Shared, done};

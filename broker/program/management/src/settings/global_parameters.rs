@@ -14,7 +14,7 @@ use holdfast_engine::admin::{GlobalParametersReport, ManagementAction};
 use holdfast_machines::meta::CLUSTER_NAME;
 use serde_json::{Map, Value as Json, json};
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, list, one};
 use crate::users::vhosts_users_permissions::unsupported;

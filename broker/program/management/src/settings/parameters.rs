@@ -1,7 +1,7 @@
 //! Routes for RabbitMQ's runtime parameters, which define shovels, federation, virtual host limits and operator
 //! policies.
 //!
-//! [`crate::links`] handles those of shovels and federation. Definitions files also contain limits and operator
+//! [`crate::shovels_and_federation`] handles those of shovels and federation. Definitions files also contain limits and operator
 //! policies in this form.
 
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use holdfast_server::admin::policies_and_queues::policy as policy_json;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use crate::links::parameters::shown_to;
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, list, one};
 use crate::settings::policies::PolicyBody;
+use crate::shovels_and_federation::parameters::shown_to;
 use crate::users::limits_and_topic_permissions::{limits_json, vhost_limits_from};
 use crate::users::vhosts_users_permissions::unsupported;
 use crate::{ApiResult, Management, Shared, done, parse, put};

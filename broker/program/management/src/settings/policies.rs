@@ -12,7 +12,7 @@ use holdfast_server::admin::policies_and_queues::{definition_of, policy as polic
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, list, one};
 use crate::{ApiResult, Management, Shared, done, parse, put};

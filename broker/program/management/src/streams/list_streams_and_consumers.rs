@@ -8,7 +8,7 @@ use axum::routing::get;
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{NamedConsumer, QueueDetail, Vhosts};
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::Fields;
 use crate::responses::pagination::{QueryParams, list, long_list};

@@ -17,7 +17,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::messages::amqp_session::short;
 use crate::messages::publish_get_purge::{payload_of, properties_json};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::QueryParams;
 use crate::{ApiResult, Management, Shared, done, json as answer, parse};

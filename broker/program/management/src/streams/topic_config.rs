@@ -10,7 +10,7 @@ use holdfast_engine::admin::{DesiredTopic, ManagementAction};
 use holdfast_server::config::kafka_topics::KafkaTopics;
 use serde_json::Value as Json;
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::{ApiResult, Management, Shared, done, parse};
 

@@ -12,7 +12,7 @@ use holdfast_engine::admin::{ExchangeDetail, PathEnd, Vhosts};
 use serde_json::Value as Json;
 
 use crate::messages::amqp_session::{AmqpSession, short};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, whole};

@@ -20,7 +20,7 @@ use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Value as Json, json};
 
 use crate::messages::amqp_session::{AmqpSession, short};
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, rate_json, whole};

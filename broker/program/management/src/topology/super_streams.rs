@@ -10,7 +10,7 @@ use holdfast_engine::admin::ManagementAction;
 use holdfast_machines::meta::{NewSuperStream, Partitions};
 use serde_json::Value as Json;
 
-use crate::requests::authentication::Caller;
+use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::{ApiResult, Management, Shared, done, parse};

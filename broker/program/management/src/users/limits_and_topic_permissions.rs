@@ -14,7 +14,7 @@ use holdfast_machines::meta::{Limits, QueueType, Quotas, TopicPermission, VhostD
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-use crate::requests::authentication::{Administrator, Caller, LoggedIn};
+use crate::request_guards::authentication::{Administrator, Caller, LoggedIn};
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, list};

@@ -1,7 +1,7 @@
 //! Management API routes for users and virtual hosts, with their permissions and limits.
 
+pub(crate) mod authentication_routes;
 pub(crate) mod inline_permissions;
 pub(crate) mod limits_and_topic_permissions;
-pub(crate) mod logins;
 pub(crate) mod passwords;
 pub(crate) mod vhosts_users_permissions;

@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use crate::clients::connections::extend;
-use crate::requests::authentication::{Administrator, Caller, LoggedIn};
+use crate::request_guards::authentication::{Administrator, Caller, LoggedIn};
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::whole;
 use crate::responses::pagination::{QueryParams, list, one};

@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 use holdfast_admin::{CallError, Encoded, calls};
 use holdfast_e2e::pika;
 use holdfast_machines::field_table::Arguments;
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget};
 use holdfast_server::security::local_ca::LocalCa;
 use http::Method;
 use lapin::options::{

@@ -22,7 +22,7 @@ use axum::http::HeaderMap;
 use holdfast_admin::{Barrier, BarrierTotals, Hold, HoldRenewal, Holds, calls};
 use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 use holdfast_engine::backup::{BarrierReport, BarrierRequest, Manifest, Totals, is_hold_name};
-use holdfast_recovery::holds::HoldRecord;
+use holdfast_recovery::journal_file_holds::HoldRecord;
 
 use super::routes::{Admin, parse};
 use super::typed_handlers::{CallResult, Refusal, Serve, done, reply};

@@ -19,7 +19,7 @@ use axum::{Extension, Router};
 use holdfast_admin::{ApplySourceRequest, SourceOrder, SourceStage, calls};
 use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 
-use super::restore::{conflict, new_cluster, new_user};
+use super::bootstrap_from_backup::{conflict, new_cluster, new_user};
 use super::routes::{Admin, Shared, parse, token};
 use super::typed_handlers::{CallResult, Refusal, Serve, done, reply};
 use crate::archive::restore_and_standby::{Request, Source};

@@ -17,7 +17,7 @@ use rustix::process::{Signal, getpid, kill_process};
 
 use super::routes::parse;
 use super::typed_handlers::{CallResult, Refusal, Serve, done, panicked, reply};
-use crate::monitoring::memory::Watermark;
+use crate::monitoring::memory_usage_and_limit::Watermark;
 use crate::reconfiguration::Reconfiguration;
 
 /// At least 1, since 0 would mean that there is no watermark.

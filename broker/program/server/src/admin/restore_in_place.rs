@@ -16,7 +16,7 @@ use axum::http::HeaderMap;
 use holdfast_admin::{RestoreId, calls};
 use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 use holdfast_machines::codec::Codec;
-use holdfast_machines::in_place_restore_requests::RestoreStep;
+use holdfast_machines::in_place_restore_types::RestoreStep;
 use holdfast_machines::meta::StreamRestoreCommand;
 use holdfast_machines::queue::LostBatch;
 

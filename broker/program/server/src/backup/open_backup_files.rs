@@ -5,7 +5,7 @@ use std::path::Path;
 
 use holdfast_engine::backup::{Manifest, MemberEntry};
 use holdfast_journal::{HoldingFileSystem, RealFileSystem};
-use holdfast_recovery::holds::{HOLD, MANIFEST, read_record};
+use holdfast_recovery::journal_file_holds::{HOLD, MANIFEST, read_record};
 use sha2::{Digest, Sha256};
 
 use crate::config::utf8_utf16_decoding;

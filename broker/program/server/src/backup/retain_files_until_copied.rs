@@ -15,7 +15,7 @@ use bytes::Bytes;
 use holdfast_engine::Input;
 use holdfast_engine::backup::{HoldCommand, HoldResult, RaftGroupCut};
 use holdfast_journal::{HeldFile, HoldingFileSystem};
-use holdfast_recovery::holds::{
+use holdfast_recovery::journal_file_holds::{
     ChecksumCache, HoldRecord, MANIFEST, read_file, read_record, remove_expired, write_file, write_record,
 };
 use tokio::sync::oneshot;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use bytes::Bytes;
 use holdfast_engine::backup::RaftGroupCut;
 use holdfast_journal::{DiskSpace, FileSystem, HeldFile, StoredFile};
-use holdfast_recovery::holds::{ChecksumCache, describe};
+use holdfast_recovery::journal_file_holds::{ChecksumCache, describe};
 
 /// With this niceness, the reading thread gets a tenth of another thread's processor time when processor time is
 /// scarce, because clients come first.

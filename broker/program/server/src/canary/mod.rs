@@ -1,13 +1,13 @@
 //! The canary: this member regularly publishes a message with a confirm and consumes it, as a client would.
 //!
-//! - `login`: its secret, and what that permits.
+//! - `credentials`: its secret, and what that permits.
 //! - `connector`: the way to the member's own client listener.
 //! - `probe`: one AMQP session.
 //! - `protocols`: the same in the other protocols.
 //! - `results`: what health and metrics report.
 
 mod connector;
-mod login;
+mod credentials;
 mod probe;
 mod protocols;
 mod results;
@@ -20,7 +20,7 @@ use holdfast_engine::admin::{AdminAction, CanaryNeeds, CanaryReadiness, TypedReq
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::connector::Listener;
-pub use self::login::CanaryLogin;
+pub use self::credentials::CanaryLogin;
 use self::probe::ProbeError;
 pub(crate) use self::protocols::Target;
 use self::results::Outcome;

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use crate::config::Config;
 use crate::fatal_error::{ExitKind, Failure};
-use crate::monitoring::log_output::Backlog;
+use crate::monitoring::lossy_stderr_writer::Backlog;
 
 const MAX_WAITING_BYTES: usize = 8 << 20;
 /// A longer text is cut.

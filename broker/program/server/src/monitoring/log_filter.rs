@@ -77,8 +77,8 @@ mod tests {
         tracing::subscriber::with_default(tracing_subscriber::registry().with(parse(text).unwrap()), || {
             [
                 enabled!(target: "holdfast_server::network::peers", Level::DEBUG),
-                enabled!(target: "holdfast_server::admin::restore", Level::DEBUG),
-                enabled!(target: "holdfast_management::requests::authentication", Level::DEBUG),
+                enabled!(target: "holdfast_server::admin::bootstrap_from_backup", Level::DEBUG),
+                enabled!(target: "holdfast_management::request_guards::authentication", Level::DEBUG),
                 enabled!(target: "holdfast_replica::host", Level::DEBUG),
             ]
         })

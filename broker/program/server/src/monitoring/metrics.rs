@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use crate::RABBITMQ_VERSION;
-use crate::monitoring::log_output::DROPPED_LINES;
+use crate::monitoring::lossy_stderr_writer::DROPPED_LINES;
 use crate::security::providers::status::ProviderStatus;
 use crate::storage::disk_metrics::DiskMeter;
 use holdfast_engine::{MessageSizeHistogram, Metrics, PeerTraffic};

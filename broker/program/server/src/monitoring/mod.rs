@@ -4,9 +4,9 @@ mod archive_metrics;
 pub(crate) mod audit;
 pub mod http_request_audit;
 mod log_filter;
-pub mod log_output;
 pub mod logging;
-pub mod memory;
+pub mod lossy_stderr_writer;
+pub mod memory_usage_and_limit;
 pub(crate) mod metrics;
 mod peer_metrics;
 pub(crate) mod probe_and_metrics_routes;
@@ -18,4 +18,4 @@ mod shovel_federation_metrics;
 pub(crate) mod startup_progress;
 mod stream_metrics;
 
-pub use memory::limit_bytes as memory_limit_bytes;
+pub use memory_usage_and_limit::limit_bytes as memory_limit_bytes;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use holdfast_engine::{Input, ResourceUsage};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::monitoring::memory::CONTROL_GROUPS;
+use crate::monitoring::memory_usage_and_limit::CONTROL_GROUPS;
 use crate::monitoring::metrics::NodeMetrics;
 use crate::threads::event_loop_inbox::{Arrival, Inbox};
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
-/// A connection takes about 16 KiB before it has an owner, so the lobby gets a sixteenth of the memory.
+/// A connection takes about 16 KiB before it has an owner, so pending logins get a sixteenth of the memory.
 const MEMORY_PER_PLACE: u64 = 256 << 10;
 /// Leaves the core time to end the replaced connections. New ones wait in the kernel meanwhile.
 const PAUSE_WHEN_FULL: Duration = Duration::from_millis(1);
@@ -78,7 +78,7 @@ impl PendingLogins {
         PendingLoginSlot { pending_logins: self.clone(), number, replaced }
     }
 
-    /// Waits a moment if the lobby fills its share of `memory_bytes`, and then replaces the oldest if nobody has left.
+    /// Waits a moment if pending logins fill their share of `memory_bytes`, and then replaces the oldest if nobody has left.
     pub async fn keep_within(&self, memory_bytes: u64) {
         let is_full = || self.waiting().len() as u64 >= memory_bytes / MEMORY_PER_PLACE;
         if is_full() {

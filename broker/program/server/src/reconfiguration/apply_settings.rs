@@ -11,7 +11,7 @@ use holdfast_engine::{Budgets, LiveConfig, MemberConfig};
 use tokio::sync::Semaphore;
 
 use crate::config::Config;
-use crate::monitoring::memory::{self, Watermark};
+use crate::monitoring::memory_usage_and_limit::{self, Watermark};
 use crate::network::clients::Clients;
 use crate::network::fd_budget::{Budget, max_clients};
 use crate::network::peers::{Peers, max_queued};
@@ -43,7 +43,7 @@ impl Targets {
         self.journal.set(disk_limit, Duration::from_secs(limits.scrub_interval_seconds));
         self.source_scrub_seconds.store(limits.scrub_interval_seconds, Ordering::Relaxed);
         let configured = limits.memory_high_watermark_bytes;
-        self.peers.set_max_queued(max_queued(memory::high_watermark_bytes(configured, memory_limit)));
+        self.peers.set_max_queued(max_queued(memory_usage_and_limit::high_watermark_bytes(configured, memory_limit)));
         let live = Box::new(engine_config(config, memory_limit));
         // This fails only if the member has ended.
         let _ = self.inbox.control.send(Arrival::Reconfigure(live), 0).await;
@@ -63,10 +63,11 @@ impl Targets {
 
 pub fn engine_config(config: &Config, memory_limit: Option<u64>) -> LiveConfig {
     let limits = &config.limits;
-    let memory_bytes = match memory::high_watermark_bytes(limits.memory_high_watermark_bytes, memory_limit) {
-        0 => u64::MAX,
-        bytes => bytes,
-    };
+    let memory_bytes =
+        match memory_usage_and_limit::high_watermark_bytes(limits.memory_high_watermark_bytes, memory_limit) {
+            0 => u64::MAX,
+            bytes => bytes,
+        };
     let eighth = usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX);
     let budgets =
         Budgets::within(memory_bytes).with_queues(limits.queues).with_disk_limit(disk_free_limit_bytes(config));

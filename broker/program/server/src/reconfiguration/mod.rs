@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, watch};
 
 use crate::config::{Config, reloadable};
 use crate::fatal_error::{ExitKind, Failure};
-use crate::monitoring::memory;
+use crate::monitoring::memory_usage_and_limit;
 use apply_settings::Targets;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -90,7 +90,9 @@ impl Reconfiguration {
 
     async fn follow_memory_limit(&self) {
         let State { config, memory_limit, targets, .. } = &mut *self.state.lock().await;
-        let Some(bytes) = memory::limit_bytes().filter(|bytes| Some(*bytes) != *memory_limit) else { return };
+        let Some(bytes) = memory_usage_and_limit::limit_bytes().filter(|bytes| Some(*bytes) != *memory_limit) else {
+            return;
+        };
         tracing::info!(bytes, "the memory limit has changed");
         *memory_limit = Some(bytes);
         targets.apply(config, *memory_limit).await;

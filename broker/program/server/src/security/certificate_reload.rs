@@ -19,7 +19,7 @@ use crate::clock_and_randomness::utc;
 use crate::config::{ClientTls, TlsFiles};
 use crate::fatal_error::Failure;
 use crate::monitoring::metrics::NodeMetrics;
-use crate::security::client_tls::ClientPem;
+use crate::security::client_listener_tls::ClientPem;
 use crate::security::tls::{CertificateExpiries, Certificates, Pem};
 
 /// How often the files are read. The kubelet needs about a minute to update a Secret, and certificates are renewed

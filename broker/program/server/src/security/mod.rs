@@ -3,7 +3,7 @@
 pub mod authenticator;
 pub mod certificate_reload;
 pub(crate) mod certificate_user;
-mod client_tls;
+mod client_listener_tls;
 pub mod local_ca;
 mod mosquitto_hash;
 mod password_hash_scheduler;

@@ -11,7 +11,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// Hashes computed at the same time.

@@ -12,7 +12,7 @@ use holdfast_engine::backup::{HoldCommand, HoldResult};
 use holdfast_journal::{
     Batch, CompletedTask, FileSystem, HoldingFileSystem, Journal, JournalError, MaintenanceTask, Op,
 };
-use holdfast_recovery::holds::HoldRecord;
+use holdfast_recovery::journal_file_holds::HoldRecord;
 
 use crate::backup::retain_files_until_copied::{HoldManager, NEARLY_FULL};
 use crate::fatal_error::{ExitKind, Failure};
@@ -492,7 +492,7 @@ mod tests {
     use crate::threads::event_loop_inbox::{Inbox, Lanes};
     use bytes::Bytes;
     use holdfast_journal::{BatchId, JournalConfig, RaftGroupKey, RealFileSystem};
-    use holdfast_recovery::holds::write_record;
+    use holdfast_recovery::journal_file_holds::write_record;
     use tokio::time::timeout;
 
     /// Waits for the next arrival for which `wanted` is true.

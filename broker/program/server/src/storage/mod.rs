@@ -2,10 +2,10 @@
 
 pub(crate) mod clone_detection;
 pub mod data_dir;
-pub(crate) mod demotion_cleanup;
 pub(crate) mod disk_metrics;
 pub(crate) mod disk_space;
 pub(crate) mod journal_pause;
 pub(crate) mod journal_replacement;
 pub(crate) mod journal_thread;
 mod startup_read_retries;
+pub(crate) mod wipe_demoted_primary;

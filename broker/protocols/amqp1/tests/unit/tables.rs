@@ -9,7 +9,7 @@ use engine::{Engine, MAX_MESSAGE_BYTES};
 use crate::Amqp1;
 use crate::codec::OutValue::{self, Binary, Bool, Composite, Described, Map, Null, Symbol, Text, Ubyte, Uint, Ulong};
 use crate::codec::{AMQP_HEADER, EMPTY_FRAME, Frame, Kind, SASL_HEADER, Value, write_frame};
-use crate::message::Sections;
+use crate::message_conversion::Sections;
 
 const BODY: OutValue = Described(Kind::Data, &Binary(b"m"));
 const ACCEPTED: OutValue = Composite(Kind::Accepted, &[]);

@@ -21,10 +21,10 @@
 //! | file | holds |
 //! |---|---|
 //! | `offset_map` | the last offset of each key of a round |
-//! | `obsolete_records` | the records that earlier rounds have found replaced |
+//! | `obsolete_record_bitmaps` | the records that earlier rounds have found replaced |
 //! | `rebuild_compacted_chunk` | what replaces a chunk |
 
-mod obsolete_records;
+mod obsolete_record_bitmaps;
 mod offset_map;
 mod rebuild_compacted_chunk;
 
@@ -40,7 +40,7 @@ use holdfast_machines::queue::{
 use crate::records::amqp_conversion::AsRecord;
 use crate::records::{MAX_BATCH_BYTES, Unpacked};
 use crate::topics::config_keys::value_of;
-use obsolete_records::Marks;
+use obsolete_record_bitmaps::Marks;
 use offset_map::{BYTES_PER_KEY, OffsetMap};
 use rebuild_compacted_chunk::Survivors;
 

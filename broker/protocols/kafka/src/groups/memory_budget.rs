@@ -3,7 +3,7 @@
 //! A group is charged to the user who last made it grow. Group members and offsets have separate limits, so that
 //! offsets left behind by random group ids keep nobody from joining an existing group.
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner, Shares};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner, Shares};
 
 use super::consumer_group::Group;
 use super::{Caller, Coordinator};

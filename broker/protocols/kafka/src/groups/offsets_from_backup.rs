@@ -1,7 +1,7 @@
 //! Recovers consumer groups' committed offsets from a backup, when their topic is restored into a running cluster.
 
 use holdfast_machines::ids::QueueId;
-use holdfast_machines::in_place_restore_requests::RestoredOffset;
+use holdfast_machines::in_place_restore_types::RestoredOffset;
 use holdfast_machines::queue::ConsumerGroupChange;
 
 use super::consumer_group::{Offset, Partition};

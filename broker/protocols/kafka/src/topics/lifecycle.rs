@@ -8,8 +8,8 @@ use holdfast_machines::meta::{
     TopicCommand, TopicSettings,
 };
 
-use super::catalog::is_legal;
 use super::reported_replicas::checked_factor;
+use super::topic_lookup::is_legal;
 use super::{Changes, Plan, Topic, View, config_keys};
 use crate::messages::*;
 use crate::{Code, Failure};

@@ -9,8 +9,8 @@ use std::ops::Range;
 
 use holdfast_access::Operation;
 
-use super::catalog::is_legal;
 use super::reported_replicas::brokers_for;
+use super::topic_lookup::is_legal;
 use super::{Changes, RequestedTopic, Topic, View};
 use crate::messages::*;
 use crate::supported_apis::Header;

@@ -2,7 +2,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `catalog` | which streams make a topic |
+//! | `topic_lookup` | which streams make a topic |
 //! | `metadata` | Metadata, DescribeCluster and FindCoordinator |
 //! | `lifecycle` | creating, growing and deleting topics |
 //! | `config_keys`, `config_requests` | the settings that exist; the requests that read and change them |
@@ -10,7 +10,6 @@
 //! | `reported_replicas` | the replication factor that clients see; reassignments |
 //! | `metadata_changes` | the commands of one request, and their outcomes |
 
-mod catalog;
 pub mod config_keys;
 mod config_requests;
 mod defaults;
@@ -18,6 +17,7 @@ mod lifecycle;
 mod metadata;
 mod metadata_changes;
 mod reported_replicas;
+mod topic_lookup;
 
 use std::sync::Arc;
 
@@ -28,12 +28,12 @@ use holdfast_machines::meta::MetaMachine;
 use crate::Code;
 use crate::messages::DescribeAclsResponse;
 use crate::supported_apis::{Header, Request, Response};
-pub use catalog::{Catalog, Topic, is_legal, topic_of};
 pub(crate) use config_requests::BROKER;
 pub use defaults::TopicDefaults;
 pub use lifecycle::RequestedTopic;
 pub use metadata::Address;
 pub use metadata_changes::{Changes, Pending, Plan};
+pub use topic_lookup::{Catalog, Topic, is_legal, topic_of};
 
 /// A virtual host as one client sees it.
 pub struct View<'a> {

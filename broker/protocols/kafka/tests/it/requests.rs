@@ -6,7 +6,7 @@ use holdfast_kafka::audit::{Event, abridged};
 use holdfast_kafka::frames::Frames;
 use holdfast_kafka::groups::{Access, respond_alone};
 use holdfast_kafka::messages::{OfTopic, OffsetDeleteRequest};
-use holdfast_kafka::sasl::Mechanism;
+use holdfast_kafka::sasl_credential_parsing::Mechanism;
 use holdfast_kafka::supported_apis::{BadRequest, Header, Request, Response};
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -8,25 +8,25 @@
 //! | file | holds |
 //! |---|---|
 //! | `driver` | runs a connection's adapter |
-//! | `session_api`, `event` | what an adapter can do, and what it is told |
+//! | `amqp_session_handle`, `event` | what an adapter can do, and what it is told |
 //! | `amqp1_links` | more of both, for AMQP 1.0 |
 //! | `publisher` | publishes whose results are taken in order |
 //! | `websocket` | the optional framing around an adapter's bytes |
 
 pub mod amqp1_links;
+mod amqp_session_handle;
 pub(crate) mod driver;
 mod event;
 mod publisher;
-mod session_api;
 mod websocket;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{Properties, ShortStr};
 
 use crate::{Needs, Refusal};
+pub use amqp_session_handle::{Login, MqttLogin, Session};
 pub use event::Event;
 pub use publisher::Publisher;
-pub use session_api::{Login, MqttLogin, Session};
 
 /// The limit for a message's headers, so that they fit into a frame of an AMQP consumer.
 pub const MAX_HEADER_BYTES: usize = 64 << 10;

@@ -34,11 +34,11 @@ pub use self::events_and_actions::{Action, Event, RunnerContext};
 use self::graceful_shutdown::Shutdown;
 use self::message_buffer::MessageBuffer;
 use self::source::Source;
+use crate::declare_and_rewrite::ShovelRoute;
 use crate::deduplication::Deduplicator;
 use crate::federation;
 use crate::link_behavior::{Consumer, Route, StopReason};
 use crate::link_config::{LinkKind, Plan, Transfer};
-use crate::shovel_behavior::ShovelRoute;
 use crate::status::{Counts, Problem, Side, State, Status};
 use crate::uri::Uri;
 

@@ -100,9 +100,12 @@ impl Position {
 }
 
 /// Reads a partition over AMQP. A marker would arrive as a damaged body.
-pub(in crate::model_clients) async fn watch(amqp: Amqp, board: Rc<RefCell<SharedModel>>) -> Result<(), Violation> {
+pub(in crate::model_clients) async fn watch(
+    amqp: Amqp,
+    shared_model: Rc<RefCell<SharedModel>>,
+) -> Result<(), Violation> {
     let read = async || {
-        while board.borrow().kafka.producers == 0 && !amqp.is_draining() {
+        while shared_model.borrow().kafka.producers == 0 && !amqp.is_draining() {
             amqp.pause(100_000).await?;
         }
         let channel = amqp.open(1).await?;
@@ -110,7 +113,7 @@ pub(in crate::model_clients) async fn watch(amqp: Amqp, board: Rc<RefCell<Shared
         channel.consume_with(&format!("{LOG}#0"), false, table([("x-stream-offset", text("first"))])).await?;
         while !amqp.is_draining() {
             if let Some(got) = channel.next_within(100_000).await? {
-                board.borrow_mut().kafka.record_visible(got.id)?;
+                shared_model.borrow_mut().kafka.record_visible(got.id)?;
                 channel.ack(got.tag);
             }
         }

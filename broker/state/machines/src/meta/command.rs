@@ -1,10 +1,10 @@
 //! The types for the commands that change the cluster's metadata, replicated through the metadata Raft group.
 
 use super::access::vhost_and_user_settings::{Limits, TopicPermission, VhostDetails};
-use super::backup_recovery::archive_state::ArchiveCommand;
+use super::backup_recovery::archive_writers_and_switchover::ArchiveCommand;
 use super::backup_recovery::forced_queue_recovery::NextIncarnation;
 use super::links::parameters::LinkCommand;
-use super::protocols::kafka_topics::TopicCommand;
+use super::protocols::kafka_topic_settings::TopicCommand;
 use super::protocols::mqtt_sessions::{ClientId, SessionCommand};
 use super::record_types::Vhost;
 use super::settings::policies::{NewPolicy, PolicyKind};

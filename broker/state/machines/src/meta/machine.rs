@@ -2,7 +2,7 @@
 
 use super::access::recreated_names::CreationEras;
 use super::access::vhost_and_user_settings::Tenants;
-use super::backup_recovery::archive_state::ArchiveRecord;
+use super::backup_recovery::archive_writers_and_switchover::ArchiveRecord;
 use super::backup_recovery::in_place_restore::{InPlaceRestoreState, QueueToRestore};
 use super::backup_recovery::replication_after_restore::InitialReplication;
 use super::backup_recovery::stream_restore::StreamRestore;
@@ -10,7 +10,7 @@ use super::command::MetaCommand;
 use super::links::parameters::Links;
 use super::placement::member_selection::{self, ChosenMembers, Load};
 use super::placement::replication_factor::check_min_in_sync;
-use super::protocols::kafka_topics::TopicSettings;
+use super::protocols::kafka_topic_settings::TopicSettings;
 use super::protocols::mqtt_sessions::MqttSessions;
 use super::record_types::{
     ClusterInfo, ExchangeInfo, MemberInfo, Owner, Placement, QueueInfo, RaftGroupMetadata, UserInfo, Vhost,

@@ -38,15 +38,15 @@ pub use access::quotas::Quotas;
 pub use access::recreated_names::AccessEra;
 pub use access::users::Permission;
 pub use access::vhost_and_user_settings::{Limits, TopicPermission, VhostDetails};
-pub use backup_recovery::archive_state::{
+pub use backup_recovery::archive_writers_and_switchover::{
     ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Promotion, Superseded,
 };
-pub use backup_recovery::cluster_restore::{Rebootstrapped, Restoration, restored_incarnation};
 pub use backup_recovery::forced_cluster_recovery::{
     AdoptedQueue, RecoveredIncarnation, Recovery, SEEDED_GENERATION, SOURCE_GENERATION,
 };
 pub use backup_recovery::forced_queue_recovery::{FROM_A_COPY, FROM_NOTHING, NextIncarnation, first_term_of};
 pub use backup_recovery::in_place_restore::InPlaceRestoreState;
+pub use backup_recovery::metadata_from_backup::{Rebootstrapped, Restoration, restored_incarnation};
 pub use backup_recovery::partitions_to_restore::{RestoredStream, StreamLayout};
 pub use backup_recovery::stream_restore::{StreamRestore, StreamRestoreCommand};
 pub use cluster::global_parameters::CLUSTER_NAME;
@@ -62,7 +62,7 @@ pub use placement::fit_replicas_to_disks::{CopyPlan, Fit};
 pub use placement::member_selection::{ChosenMembers, Load, PlacementConstraints, place};
 pub use placement::replica_balance::{RebalanceBlocked, Relocation};
 pub use placement::replication_factor::MAX_REPLICAS;
-pub use protocols::kafka_topics::{
+pub use protocols::kafka_topic_settings::{
     EXISTS, KAFKA_REPLICAS, KAFKA_TOPIC, MAX_SHOWN_REPLICAS, TopicCommand, TopicDefault, TopicSettings,
 };
 pub use protocols::mqtt_sessions;

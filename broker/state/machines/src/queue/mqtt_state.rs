@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::effect::{CancelReason, QueueEffect, QueueReply};
 use super::machine::QueueMachine;
-pub use super::mqtt_backlogs::{MIN_BACKLOG_BYTES, OfflineLimit};
+pub use super::mqtt_backlog_limits::{MIN_BACKLOG_BYTES, OfflineLimit};
 use super::mqtt_exactly_once::Qos2Marks;
 pub use super::mqtt_exactly_once::{LastQos2Mark, MANY_MARKS_BYTES, MAX_MARKS, Qos2ExchangeId, Qos2Mark};
 use super::state::{EndedBy, Queue};

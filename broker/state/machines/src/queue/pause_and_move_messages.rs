@@ -8,8 +8,8 @@ use super::command::QueueCommand;
 use super::effect::{QueueEffect, QueueReply};
 use super::machine::QueueMachine;
 use super::message_groups::Taker;
+use super::monitoring_stats::Usage;
 use super::state::Queue;
-use super::usage_stats::Usage;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::{ConsumerId, QueueId};
 

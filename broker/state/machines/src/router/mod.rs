@@ -1,13 +1,13 @@
 //! Routing: finds the queues for an exchange and routing key.
 
 mod binding_targets;
-mod federation_upstream;
+mod federation_loop_prevention;
 mod hash_exchanges;
 mod headers;
 mod topic;
 
 pub(crate) use binding_targets::Target;
-pub(crate) use federation_upstream::MAX_HOPS;
+pub(crate) use federation_loop_prevention::MAX_HOPS;
 pub(crate) use hash_exchanges::weight;
 
 use crate::field_table::Arguments;
@@ -17,7 +17,7 @@ use crate::planted_bug;
 use crate::version::MachineVersion;
 use binding_targets::Targets;
 use bytes::Bytes;
-use federation_upstream::{Downstream, gets_copies};
+use federation_loop_prevention::{Downstream, gets_copies};
 use hash_exchanges::OneOf;
 use std::collections::{BTreeMap, BTreeSet};
 use topic::TopicTrie;

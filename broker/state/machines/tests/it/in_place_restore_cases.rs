@@ -5,7 +5,7 @@ use bytes::Bytes;
 use holdfast_machines::codec::Message;
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, SessionId};
-use holdfast_machines::in_place_restore_requests::{RestoreStep, RestoreTarget, RestoredMessage};
+use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{
     Binding, Destination, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewUser, Permission, Vhost,
 };

@@ -3,11 +3,11 @@
 use crate::support::*;
 use holdfast_machines::codec::{Codec, Message};
 use holdfast_machines::ids::SessionId;
-use holdfast_machines::memory_accounts::Owner;
 use holdfast_machines::meta::mqtt_sessions::{ClientId, MqttSessionOptions, SessionCommand, Will};
 use holdfast_machines::meta::{
     Binding, ChargedCommand, Destination, MetaCommand, MetaMachine, MetaMemoryKind, NewMember, NewUser, TopologyBudget,
 };
+use holdfast_machines::tenant_memory_accounts::Owner;
 
 const SESSION: SessionId = SessionId { boot: HOME, conn: 1 };
 const BUDGET: TopologyBudget = TopologyBudget { bytes: 400_000, replica_bytes: 8000 };

@@ -4,7 +4,7 @@ use crate::support::stream::*;
 use crate::support::*;
 use holdfast_machines::field_table::Value;
 use holdfast_machines::ids::{BootId, RaftGroupId, SessionId};
-use holdfast_machines::in_place_restore_requests::RestoreTarget;
+use holdfast_machines::in_place_restore_types::RestoreTarget;
 use holdfast_machines::meta::{
     KAFKA_TOPIC, Limits, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewSuperStream, Partitions,
     Restoration, StreamRestoreCommand, StreamRules, TopicCommand, TopicSettings,

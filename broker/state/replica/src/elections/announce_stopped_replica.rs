@@ -12,11 +12,11 @@ use holdfast_machines::Machine;
 use holdfast_machines::ids::{RaftGroupId, ReplicaId};
 use holdfast_machines::time::{Duration, Instant};
 
-use crate::envelope::Body;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::{Context, Header};
 use crate::host::lifecycle_states::Replica;
+use crate::wire_messages::Body;
 
 /// The interval between two messages of one replica. It is shorter than an election timeout, so that a peer that missed
 /// the first message soon gets another.

@@ -25,7 +25,7 @@ use raft::eraftpb::{ConfState, HardState};
 use tracing::{info, warn};
 
 use crate::forced_recovery::read_offline_replica::first_records;
-use crate::group::write_batches::AfterWrite;
+use crate::group::in_flight_writes::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::lifecycle_states::Replica;

@@ -4,19 +4,19 @@
 //! |---|---|
 //! | `receive` | envelopes from peers |
 //! | `ready_loop` | the Ready loop |
-//! | `write_batches` | batches handed to the journal, and the actions that follow once they are durable |
+//! | `in_flight_writes` | batches handed to the journal, and the actions that follow once they are durable |
 //! | `in_sync_replicas` | counts the voters that have an entry on disk |
 //! | `ticks` | ticks and quiescence |
-//! | `partial_replica` | replicas that follow a group without its older messages |
+//! | `replica_without_backlog` | replicas that follow a group without its older messages |
 //! | `invariants` | checks of a replica between two calls |
 
+pub(crate) mod in_flight_writes;
 pub(crate) mod in_sync_replicas;
 pub(crate) mod invariants;
-pub(crate) mod partial_replica;
 pub(crate) mod ready_loop;
 pub(crate) mod receive;
+pub(crate) mod replica_without_backlog;
 pub(crate) mod ticks;
-pub(crate) mod write_batches;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -32,7 +32,6 @@ use crate::archive::export::Pin;
 use crate::archive::log_retention::Floor;
 use crate::elections::leader_failover::LateVotes;
 use crate::elections::slow_network_handover::ReplicationWait;
-use crate::envelope::{Body, entry};
 use crate::host::context::{Context, Header, mix};
 use crate::host::replica_lifecycle::INITIAL_INDEX;
 use crate::host_inputs_and_outputs::{
@@ -49,6 +48,7 @@ use crate::repair::stuck_replicas::LaggingReplica;
 use crate::snapshot::disk_reservation::SpaceBackoff;
 use crate::snapshot::receive::{Incoming, Install, Received};
 use crate::snapshot::send::{Outgoing, Prepared};
+use crate::wire_messages::{Body, entry};
 
 /// The leadership as it was last announced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -191,7 +191,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub delivers_until: Instant,
     /// The next snapshot must bring all payloads, because a payload was missing here.
     pub distrust_bodies: bool,
-    /// Payloads at or below this index may be missing here; see [`crate::group::partial_replica`]. The index is 0 for a complete
+    /// Payloads at or below this index may be missing here; see [`crate::group::replica_without_backlog`]. The index is 0 for a complete
     /// replica, and `u64::MAX` for a partial replica that has received nothing yet.
     pub missing_up_to: u64,
     /// Set when the replica has read something that only a newer build understands, or has diverged. It is about to
@@ -238,7 +238,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let started_last = start.log.last();
         let raw = RawNode::new(&config, start.log, &cx.raft_warnings.logger(RaftGroupId(start.key.group)))?;
         let started_commit_term = raw.raft.raft_log.term(start.commit).unwrap_or(0);
-        let birth = (cx.archived.is_on && start.applied == INITIAL_INDEX).then(|| start.machine.snapshot());
+        let initial_snapshot = (cx.archived.is_on && start.applied == INITIAL_INDEX).then(|| start.machine.snapshot());
         let mut group = Self {
             key: start.key,
             id: RaftGroupId(start.key.group),
@@ -288,7 +288,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             deferred_dead: Vec::new(),
             dead_but_needed: BTreeSet::new(),
             archived: Floor::default(),
-            initial_machine: birth,
+            initial_machine: initial_snapshot,
             pins: Vec::new(),
             started_commit: start.commit,
             started_commit_term,

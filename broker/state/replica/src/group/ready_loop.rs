@@ -16,13 +16,13 @@ use raft::{GetEntriesContext, ProgressState, Ready, StateRole};
 use tracing::{debug, error, info};
 
 use crate::elections::leader_failover::LateVotes;
-use crate::envelope::{Body, entry_payload, is_sendable};
-use crate::group::write_batches::AfterWrite;
+use crate::group::in_flight_writes::AfterWrite;
 use crate::group::{Group, Leadership};
 use crate::host::context::Context;
 use crate::host_inputs_and_outputs::HostOutput;
 use crate::log::replay_budget::ENTRY_REPLAY_BYTES;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
+use crate::wire_messages::{Body, entry_payload, is_sendable};
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn process(&mut self, cx: &mut Context<M::Effect>) {

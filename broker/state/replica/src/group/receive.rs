@@ -7,10 +7,10 @@ use holdfast_machines::{Machine, planted_bug};
 use raft::eraftpb::{Message, MessageType};
 use tracing::trace;
 
-use crate::envelope::{Body, Envelope};
 use crate::group::Group;
 use crate::host::context::Context;
 use crate::host_inputs_and_outputs::EntryId;
+use crate::wire_messages::{Body, Envelope};
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// The envelope must be for this incarnation of the group.

@@ -8,9 +8,9 @@ use holdfast_machines::ids::ReplicaId;
 use raft::{Progress, StateRole};
 use tracing::debug;
 
-use crate::envelope::Body;
 use crate::group::Group;
 use crate::host::context::Context;
+use crate::wire_messages::Body;
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn tick(&mut self, cx: &mut Context<M::Effect>) {

@@ -10,14 +10,14 @@ use holdfast_machines::time::{Duration, Instant};
 
 use crate::archive::log_retention::Archived;
 use crate::config::HostConfig;
-use crate::envelope::{Body, Envelope, Generations};
-use crate::group::write_batches::WriteBatches;
+use crate::group::in_flight_writes::WriteBatches;
 use crate::host::raft_warnings::RaftWarnings;
 use crate::host_inputs_and_outputs::HostOutput;
 use crate::overload_protection::heartbeat_throttle::HeartbeatThrottle;
 use crate::overload_protection::work_queue::GroupWorkQueue;
 use crate::snapshot::disk_reservation::DiskBudget;
 use crate::snapshot::rate_limit::SnapshotRateLimiter;
+use crate::wire_messages::{Body, Envelope, Generations};
 
 /// Everything that a group's code uses besides the group itself.
 pub(crate) struct Context<E> {

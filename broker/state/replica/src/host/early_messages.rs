@@ -8,7 +8,7 @@ use holdfast_journal::RaftGroupKey;
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::time::{Duration, Instant};
 
-use crate::envelope::Envelope;
+use crate::wire_messages::Envelope;
 
 /// The number and age of parked envelopes are limited. An envelope that finds no space is dropped, since Raft sends
 /// again.
@@ -61,7 +61,7 @@ impl ParkedEnvelopes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::envelope::{Body, Generations};
+    use crate::wire_messages::{Body, Generations};
 
     fn envelope(group: u64, counter: u32) -> Envelope {
         let mut key = RaftGroupKey { group, ..RaftGroupKey::default() };

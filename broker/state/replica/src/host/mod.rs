@@ -43,9 +43,8 @@ use tracing::{info, trace};
 use crate::archive::log_retention::{Archived, RetiredReplica};
 use crate::config::HostConfig;
 use crate::elections::announce_stopped_replica::Resignation;
-use crate::envelope::{Body, Envelope};
 use crate::group::Group;
-use crate::group::write_batches::{AfterWrite, WriteBatches};
+use crate::group::in_flight_writes::{AfterWrite, WriteBatches};
 use crate::host::context::{Cache, Context};
 use crate::host::early_messages::ParkedEnvelopes;
 use crate::host::lifecycle_states::Replica;
@@ -60,6 +59,7 @@ use crate::overload_protection::heartbeat_throttle::HeartbeatThrottle;
 use crate::overload_protection::work_queue::GroupWorkQueue;
 use crate::snapshot::disk_reservation::DiskBudget;
 use crate::snapshot::rate_limit::SnapshotRateLimiter;
+use crate::wire_messages::{Body, Envelope};
 
 /// Runs many Raft groups of one member, or of one of its threads, over one journal. It reads no clock, and its only I/O
 /// is to read payloads from disk. After calls of its other methods, call [`Host::poll`] until it returns `None`.

@@ -19,7 +19,7 @@ use raft::eraftpb::{ConfState, HardState};
 use tracing::info;
 
 use crate::forced_recovery::unusable_replica_error::CopyError;
-use crate::group::write_batches::AfterWrite;
+use crate::group::in_flight_writes::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::lifecycle_states::Replica;
@@ -149,7 +149,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// As [`Host::join_group`], but for a partial replica, which does not get the existing messages: see
-    /// [`crate::group::partial_replica`]. The replica must not get a vote before [`Host::missing_up_to`] returns 0.
+    /// [`crate::group::replica_without_backlog`]. The replica must not get a vote before [`Host::missing_up_to`] returns 0.
     pub fn join_partially(
         &mut self,
         key: RaftGroupKey,

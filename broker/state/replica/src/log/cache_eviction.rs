@@ -22,7 +22,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         let dead = self.machine.oldest_live().map_or(u64::MAX, |oldest| oldest.saturating_sub(1));
-        let needless = if self.is_leader() {
+        let evictable = if self.is_leader() {
             self.raw.raft.prs().iter().map(|(_, progress)| progress.matched).fold(dead, u64::min)
         } else if cx.now < self.delivers_until {
             self.floor.min(dead)
@@ -30,7 +30,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             self.floor.min(dead.max(self.applied.saturating_sub(KEPT_BY_FOLLOWERS)))
         };
         let archived = if cx.archived.is_on && self.is_leader() { self.archived.index } else { u64::MAX };
-        let up_to = needless.min(archived).min(self.applied);
+        let up_to = evictable.min(archived).min(self.applied);
         self.log_mut().evict_to(up_to);
     }
 }

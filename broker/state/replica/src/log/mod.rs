@@ -35,9 +35,9 @@ use holdfast_machines::{impossible, invariant, planted_bug};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Storage};
 
-use crate::envelope::entry_payload;
 use crate::host_inputs_and_outputs::{EntryId, PayloadError};
 use crate::log::body_locations::{Bodies, PlacedBody, Seeker, move_body, total_bytes};
+use crate::wire_messages::entry_payload;
 
 /// A compaction adds the places of up to this many payloads to a map together, which is faster than one by one.
 const ADDED_TOGETHER: usize = 1024;
@@ -534,7 +534,7 @@ mod tests {
     use raft::{Error, GetEntriesContext, StorageError};
 
     use super::*;
-    use crate::envelope::entry;
+    use crate::wire_messages::entry;
 
     /// Returns the offset of the place as the payload.
     #[derive(Clone)]

@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 
 use super::GroupLog;
-use crate::envelope::entry;
+use crate::wire_messages::entry;
 
 impl<R: EntryReader> GroupLog<R> {
     /// The first of these indexes whose entries fit into `limit` bytes, and at least one.

@@ -18,10 +18,10 @@ use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;
 use holdfast_machines::ids::ReplicaId;
 
-use crate::envelope::Body;
 use crate::group::Group;
 use crate::host::context::Context;
 use crate::host_inputs_and_outputs::HostOutput;
+use crate::wire_messages::Body;
 
 /// For each replica, the last membership change that its disk shows as committed.
 #[derive(Debug, Default)]

@@ -6,12 +6,12 @@ use holdfast_machines::{Machine, invariant};
 use raft::eraftpb::Entry;
 use tracing::{error, info, warn};
 
-use crate::envelope::entry_payload;
 use crate::group::Group;
-use crate::group::write_batches::AfterWrite;
+use crate::group::in_flight_writes::AfterWrite;
 use crate::host::context::Context;
 use crate::host_inputs_and_outputs::{MembershipChange, ProposalId, ProposeError};
 use crate::membership::encoding::{decode_change, encode_change, raft_change};
+use crate::wire_messages::entry_payload;
 
 /// A replica that lacks at most this many entries counts as caught up. Under load, the last few entries are always on
 /// their way.

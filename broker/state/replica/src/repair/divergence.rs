@@ -18,7 +18,6 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use tracing::warn;
 
 use crate::byte_codec::Reader;
-use crate::envelope::{Body, Envelope, Sample, SnapshotOffer, entry_payload};
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::{Context, Header};
@@ -27,6 +26,7 @@ use crate::host::replica_lifecycle::INITIAL_INDEX;
 use crate::log::fork_detection::TermHistory;
 use crate::membership::encoding::StoredConf;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
+use crate::wire_messages::{Body, Envelope, Sample, SnapshotOffer, entry_payload};
 
 /// Larger payloads are not read for a sample, which may be sent many times.
 const SAMPLED_BYTES: u32 = 1 << 20;

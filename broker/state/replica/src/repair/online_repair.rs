@@ -33,8 +33,7 @@ use raft::Storage;
 use raft::eraftpb::HardState;
 use tracing::{info, warn};
 
-use crate::envelope::{Body, entry};
-use crate::group::write_batches::AfterWrite;
+use crate::group::in_flight_writes::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::context::Context;
@@ -46,6 +45,7 @@ use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::repair::startup_repair::{
     ASK_EVERY, Compacted, FoundEntry, MAX_ASKED, MAX_MISSING, MAX_REWRITTEN_BYTES, TIMEOUT, WantedEntry,
 };
+use crate::wire_messages::{Body, entry};
 
 /// A replica that has stopped. It waits for lost records, or for its restart after a panic.
 pub(crate) struct OnlineRepair<M: Machine, R: EntryReader> {

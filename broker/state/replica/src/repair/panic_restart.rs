@@ -19,7 +19,7 @@ use holdfast_machines::Machine;
 use holdfast_machines::ids::RaftGroupId;
 use raft::Storage;
 
-use crate::group::write_batches::AfterWrite;
+use crate::group::in_flight_writes::AfterWrite;
 use crate::group::{Group, Start};
 use crate::host::Host;
 use crate::host::context::Context;

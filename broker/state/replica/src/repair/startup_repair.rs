@@ -29,14 +29,14 @@ use raft::Storage;
 use tracing::info;
 
 use crate::byte_codec::{Malformed, Reader, put_bytes, put_varint};
-use crate::envelope::{Body, Envelope};
 use crate::group::Group;
-use crate::group::write_batches::AfterWrite;
+use crate::group::in_flight_writes::AfterWrite;
 use crate::host::Host;
 use crate::host::context::{Context, Header};
 use crate::host::lifecycle_states::Replica;
 use crate::host_inputs_and_outputs::HostOutput;
 use crate::membership::encoding::StoredConf;
+use crate::wire_messages::{Body, Envelope};
 
 /// The interval between requests to the peers.
 pub(crate) const ASK_EVERY: Duration = Duration::from_millis(250);

@@ -18,9 +18,8 @@ use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tracing::{info, warn};
 
 use crate::byte_codec::{Malformed, Reader};
-use crate::envelope::{Body, SnapshotChunk, SnapshotOffer, SnapshotResponse, SnapshotState};
 use crate::group::Group;
-use crate::group::write_batches::AfterWrite;
+use crate::group::in_flight_writes::AfterWrite;
 use crate::host::context::Context;
 use crate::host::panic_guard::Panic;
 use crate::host_inputs_and_outputs::HostOutput;
@@ -30,6 +29,7 @@ use crate::membership::encoding::StoredConf;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::snapshot::disk_reservation::{DiskReservation, SpaceBackoff};
 use crate::snapshot::send::first_payload;
+use crate::wire_messages::{Body, SnapshotChunk, SnapshotOffer, SnapshotResponse, SnapshotState};
 
 /// About the size of a record in an encoded state.
 const RECORD_BYTES: usize = 4;

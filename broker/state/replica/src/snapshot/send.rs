@@ -23,12 +23,12 @@ use raft::{Progress, SnapshotStatus, Storage};
 use tracing::{info, warn};
 
 use crate::byte_codec::{put_bytes, put_varint};
-use crate::envelope::{Body, SnapshotChunk, SnapshotOffer, SnapshotState};
 use crate::group::Group;
 use crate::host::context::{Context, mix};
 use crate::log::background_snapshot_codec::{Preparing, Purpose, State, StateLabel};
 use crate::membership::encoding::StoredConf;
 use crate::snapshot::read_ahead::{NoChunk, Read, ReadAhead};
+use crate::wire_messages::{Body, SnapshotChunk, SnapshotOffer, SnapshotState};
 
 /// A machine's state at some index, ready to be sent to any follower.
 pub(crate) struct Prepared {

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | here | [`ArchiveRestore`]: from point to point |
 //! | `replay_raft_group` | one group: its machine, and what is written but not applied |
-//! | `progress` | how far the reader has come, as the journal keeps it |
+//! | `persisted_progress` | how far the reader has come, as the journal keeps it |
 //! | `journal_maintenance` | the journal's background work, which frees the space of consumed messages |
 //! | `finalize_journal` | the last step, and its check |
 //! | `standby` | a reader that follows the archive, and its claim |
@@ -27,7 +27,7 @@ mod batch_failover_losses;
 mod finalize_journal;
 mod journal_maintenance;
 mod messages_lost_in_failover;
-mod progress;
+mod persisted_progress;
 mod replay_raft_group;
 mod selective_read;
 mod standby;
@@ -44,7 +44,7 @@ use holdfast_replica::group_key;
 pub use batch_failover_losses::{LostKind, LostQueue, Selection};
 pub use finalize_journal::{check_bootstrap_member, is_finished};
 pub use messages_lost_in_failover::Failover;
-use progress::{PROGRESS_KEY, ProgressRecord};
+use persisted_progress::{PROGRESS_KEY, ProgressRecord};
 use replay_raft_group::Follower;
 pub use selective_read::{ArchivedGroup, metadata_at, queue_names, read_groups};
 pub use standby::{ClaimOutcome, Standby};

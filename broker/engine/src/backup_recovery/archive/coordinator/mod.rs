@@ -10,11 +10,11 @@
 //! | `pending_recovery_points`, `upload_assignments` | the cuts that wait for a page; who ships what |
 //! | `index_page_store`, `writer_token` | the requests to the store; the token that pages carry |
 //! | `ownership_handover` | what a hand-over, a claim or another writer means for the next step |
-//! | `pending_backups`, `admin_requests` | backups that are made or released; the admin requests |
+//! | `pending_backups`, `backup_and_handover_requests` | backups that are made or released; the admin requests |
 //! | `status`, `health_problem` | the status and its log events |
 //! | `status_broadcasts`, `status_listener` | what the coordinator tells the members; what each makes of it |
 
-pub(crate) mod admin_requests;
+pub(crate) mod backup_and_handover_requests;
 mod health_problem;
 mod index_page_store;
 mod main_loop;

@@ -12,7 +12,7 @@ use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::mqtt_engine_calls::{Connect, EXCHANGE, MqttReply, TAKEN_OVER, without_share};
 use holdfast_session::{Call, Refusal};
 
-use super::conversions::stored_message;
+use super::state_machine_conversions::stored_message;
 use super::{MqttSessions, NextStep, declare_retained, queue_is_gone};
 use crate::amqp::convert_arguments_and_errors::{refusal_of, table_of};
 use crate::clients::Connections;

@@ -5,9 +5,9 @@
 //! | file | holds |
 //! |---|---|
 //! | `client_id_claims` | client ids, and the permissions to take one |
-//! | `authorization_preflight` | what the HTTP back end must decide before a call |
-//! | `conversions` | between the session's types and those of the machines |
-//! | `session_expiry` | the wills and the expiry of sessions, on the leader of the metadata |
+//! | `http_authorization_prefetch` | what the HTTP back end must decide before a call |
+//! | `state_machine_conversions` | between the session's types and those of the machines |
+//! | `session_expiry_and_wills` | the wills and the expiry of sessions, on the leader of the metadata |
 //! | `retained_writes` | batches of retained messages |
 //! | `retained_read_budget` | retained messages on their way to subscribers |
 //! | `slow_subscribers` | clean sessions whose clients fall behind |
@@ -15,16 +15,16 @@
 //! | `replica_memory_limits` | the limits for retained topics and the state of QoS 2 |
 //! | `client_counts` | the number of connected clients |
 
-mod authorization_preflight;
 mod client_counts;
 mod client_id_claims;
-mod conversions;
+mod http_authorization_prefetch;
 pub(in crate::clients) mod offline_qos0;
 pub(crate) mod replica_memory_limits;
 mod retained_read_budget;
 mod retained_writes;
-mod session_expiry;
+mod session_expiry_and_wills;
 mod slow_subscribers;
+mod state_machine_conversions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,8 +52,8 @@ use crate::command_waiters::{Continuation, MqttContinuation, Tracked, TrackedReq
 use crate::cx::Cx;
 use crate::io::ConnId;
 use crate::peer_protocol::raft_group_ids::group_of;
-pub(in crate::clients) use conversions::stored_mark;
-use conversions::{reply_of, stored_steps};
+pub(in crate::clients) use state_machine_conversions::stored_mark;
+use state_machine_conversions::{reply_of, stored_steps};
 
 #[derive(Default)]
 pub(crate) struct MqttSessions {
@@ -67,7 +67,7 @@ pub(crate) struct MqttSessions {
     pub(crate) memory: replica_memory_limits::ReplicaMemory,
     /// Calls that are made again at the next tick.
     deferred: Vec<(ClientChannel, MqttCall)>,
-    pub(in crate::clients) expiry_scan: session_expiry::SessionExpiryScan,
+    pub(in crate::clients) expiry_scan: session_expiry_and_wills::SessionExpiryScan,
 }
 
 /// What a call needs next.

@@ -11,12 +11,12 @@ use std::ops::Bound;
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::ids::QueueId;
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::meta::{MetaMachine, Placement};
 use holdfast_machines::queue::mqtt_state::{
     EXCHANGE_BYTES, LastQos2Mark, MANY_MARKS_BYTES, MqttBytes, MqttRequest, RETAINED_BYTES,
 };
 use holdfast_machines::queue::{QueueCommand, QueueMachine};
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::Refusal;
 use holdfast_session::mqtt_engine_calls::{FEW_EXCHANGES, PacketId};

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_machines::memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::queue::mqtt_state::Search;
+use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::time::{Duration, Instant};
 
 use super::replica_memory_limits::own_replica;

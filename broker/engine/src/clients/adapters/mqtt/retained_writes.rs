@@ -9,8 +9,8 @@ use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_session::mqtt_engine_calls::{MqttReply, Retain};
 use holdfast_session::{Refusal, Reply};
 
-use super::conversions::{stored_mark, stored_message};
 use super::replica_memory_limits::own_replica;
+use super::state_machine_conversions::{stored_mark, stored_message};
 use super::{MqttSessions, NextStep, QueueCall, declare_retained, queue_is_gone};
 use crate::clients::gate::ClientGate;
 use crate::cluster::Cluster;

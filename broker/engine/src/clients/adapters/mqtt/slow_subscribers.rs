@@ -11,7 +11,7 @@ use holdfast_machines::queue::{QueueCommand, QueueMachine};
 use holdfast_session::Refusal;
 
 use super::MqttSessions;
-use super::conversions::session_message;
+use super::state_machine_conversions::session_message;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;

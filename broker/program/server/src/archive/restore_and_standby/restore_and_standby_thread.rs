@@ -21,7 +21,7 @@ use holdfast_recovery::restore::{SourceError, Standby};
 use super::standby_follow_and_promote::kind_of;
 use super::store_timeouts::Opener;
 use super::{PendingRequest, Request, Shared, SourceContext, conflict, unavailable};
-use crate::admin::restore::{LAST_RESPONSE, WORK_WITHIN};
+use crate::admin::bootstrap_from_backup::{LAST_RESPONSE, WORK_WITHIN};
 use crate::backup::archive_restore_state::{BootstrapOrder, Orders, Record, progress_of};
 use crate::backup::restore_from_archive::{self, failure_of, problem_of};
 use crate::backup::restore_from_files::refuse_used;

@@ -7,7 +7,7 @@ use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, SASL_HEADER, write_frame};
 use holdfast_machines::meta::CANARY_VHOST;
 
 use super::{Probe, ProbeError, Progress, Transport};
-use crate::canary::login::USER;
+use crate::canary::credentials::USER;
 
 const ZERO: OutValue = Uint(0);
 /// Windows and credit also cover the messages that failed probes have left.

@@ -12,7 +12,7 @@ use holdfast_kafka::records::{Builder, Compression, Unpacked};
 use holdfast_machines::meta::{CANARY_TOPIC_PREFIX, CANARY_VHOST};
 
 use super::{Probe, ProbeError, Transport};
-use crate::canary::login::USER;
+use crate::canary::credentials::USER;
 use crate::clock_and_randomness::wall_ms;
 
 /// A request in a version that is not flexible.

@@ -11,7 +11,7 @@ use rmqtt_codec::v3::{Codec, Connect, ConnectAckReason, Packet, SubscribeReturnC
 use tokio_util::codec::{Decoder, Encoder};
 
 use super::{Probe, ProbeError, Progress, Transport};
-use crate::canary::login::USER;
+use crate::canary::credentials::USER;
 
 const QOS: QoS = QoS::AtLeastOnce;
 const PACKET_ID: NonZeroU16 = NonZeroU16::MIN;

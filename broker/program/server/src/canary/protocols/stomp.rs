@@ -5,7 +5,7 @@
 use holdfast_machines::meta::CANARY_VHOST;
 
 use super::{Probe, ProbeError, Progress, Transport};
-use crate::canary::login::USER;
+use crate::canary::credentials::USER;
 
 pub(super) async fn run(probe: &mut Probe<'_>) -> Result<(), ProbeError> {
     let Probe { transport, login, body, awaited, .. } = probe;

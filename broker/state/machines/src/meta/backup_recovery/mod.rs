@@ -3,19 +3,19 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `archive_state` | who may have written to the archive |
-//! | `cluster_restore` | turns a backup's metadata into those of a new cluster |
+//! | `archive_writers_and_switchover` | who may have written to the archive |
+//! | `metadata_from_backup` | turns a backup's metadata into those of a new cluster |
 //! | `replication_after_restore` | restored groups that still have one replica |
 //! | `in_place_restore` | restores into a running cluster |
 //! | `stream_restore`, `partitions_to_restore` | the same for topics and streams; what they are made of |
 //! | `forced_cluster_recovery` | forced recovery of the whole cluster |
 //! | `forced_queue_recovery` | forced recovery of one group |
 
-pub(super) mod archive_state;
-pub(super) mod cluster_restore;
+pub(super) mod archive_writers_and_switchover;
 pub(super) mod forced_cluster_recovery;
 pub(super) mod forced_queue_recovery;
 pub(super) mod in_place_restore;
+pub(super) mod metadata_from_backup;
 pub(super) mod partitions_to_restore;
 pub(super) mod replication_after_restore;
 pub(super) mod stream_restore;

@@ -6,7 +6,7 @@ use crate::field_table::{Arguments, Value};
 use crate::ids::QueueId;
 use crate::meta::command::{Binding, Destination};
 use crate::meta::machine::MetaMachine;
-use crate::meta::protocols::kafka_topics::{KAFKA_TOPIC, TopicSettings};
+use crate::meta::protocols::kafka_topic_settings::{KAFKA_TOPIC, TopicSettings};
 use crate::meta::record_types::{ExchangeInfo, QueueInfo};
 use std::collections::BTreeMap;
 

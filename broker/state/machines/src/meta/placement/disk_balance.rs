@@ -9,7 +9,7 @@
 use crate::ids::{MemberId, RaftGroupId};
 use crate::meta::machine::MetaMachine;
 use crate::meta::placement::disk_usage::{DiskUsage, SMALL_REPLICA_BYTES};
-use crate::meta::placement::partition_spread::{Spread, TopicSpread};
+use crate::meta::placement::measure_partition_spread::{Spread, TopicSpread};
 use crate::meta::placement::recent_backlogs::DrainedBacklogs;
 use crate::meta::placement::replica_balance::{RebalanceBlocked, Relocation};
 use std::cmp::Reverse;

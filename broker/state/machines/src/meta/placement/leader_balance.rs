@@ -12,8 +12,8 @@
 use crate::ids::{MemberId, RaftGroupId};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::disk_usage::DiskUsage;
+use crate::meta::placement::measure_partition_spread::{Spread, TopicSpread};
 use crate::meta::placement::member_selection::{ChosenMembers, PlacementConstraints, zone_rank};
-use crate::meta::placement::partition_spread::{Spread, TopicSpread};
 use crate::meta::placement::replica_balance::{RebalanceBlocked, Relocation, tolerated};
 use crate::meta::record_types::RaftGroupMetadata;
 use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};

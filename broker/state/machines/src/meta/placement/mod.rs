@@ -10,17 +10,17 @@
 //! | `leader_balance` | which leaders should move |
 //! | `disk_usage` | what the members report about their volumes and replicas |
 //! | `recent_backlogs` | consumed backlogs that may come back |
-//! | `fit_replicas_to_disks`, `full_members` | which new replicas fit on their members; which members they avoid |
-//! | `disk_balance`, `partition_spread` | the moves that even out volumes, and spread topics |
+//! | `fit_replicas_to_disks`, `members_with_full_disks` | which new replicas fit on their members; which members they avoid |
+//! | `disk_balance`, `measure_partition_spread` | the moves that even out volumes, and spread topics |
 
 pub(super) mod disk_balance;
 pub(super) mod disk_usage;
 pub(super) mod fit_replicas_to_disks;
-pub(super) mod full_members;
 pub(super) mod leader_balance;
 pub(super) mod manual_sync;
+pub(super) mod measure_partition_spread;
 pub(super) mod member_selection;
-pub(super) mod partition_spread;
+pub(super) mod members_with_full_disks;
 mod recent_backlogs;
 pub(super) mod replica_assignment;
 pub(super) mod replica_balance;

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | `mqtt_sessions` | client ids and wills |
 //! | `mqtt_shared_subscriptions` | who has each of MQTT's shared subscriptions |
-//! | `kafka_topics` | the settings of Kafka's topics, and the queue of its consumer groups |
+//! | `kafka_topic_settings` | the settings of Kafka's topics, and the queue of its consumer groups |
 
-pub(super) mod kafka_topics;
+pub(super) mod kafka_topic_settings;
 pub mod mqtt_sessions;
 mod mqtt_shared_subscriptions;

@@ -10,12 +10,12 @@ use bytes::Bytes;
 
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{QueueId, SessionId};
-use crate::memory_accounts::{MemoryAccounts, Owner};
 use crate::meta::command::{Destination, MetaCommand};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::queue_names;
 use crate::meta::record_types::QueueInfo;
 use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
+use crate::tenant_memory_accounts::{MemoryAccounts, Owner};
 use crate::version::MachineVersion;
 
 pub use crate::meta::queue_names::RETAINED_QUEUE;

@@ -3,11 +3,11 @@
 //! An administrator requests this to free the memory used by their metadata.
 
 use crate::codec::codec_enum;
-use crate::memory_accounts::{MemoryAccounts, Owner};
 use crate::meta::command::Destination;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::replies_and_changes::{Change, MetaReply};
 use crate::meta::{InternalQueue, TopologyBudget};
+use crate::tenant_memory_accounts::{MemoryAccounts, Owner};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetaMemoryKind {

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::field_table::{Arguments, Value};
-use crate::memory_accounts::{MemoryAccounts, Owner};
 use crate::meta::command::{Binding, Destination};
 use crate::meta::machine::MetaMachine;
 use crate::meta::record_types::{Placement, QueueInfo};
+use crate::tenant_memory_accounts::{MemoryAccounts, Owner};
 
 // Machines refuse by these sizes, so a change needs a machine version.
 

@@ -9,12 +9,12 @@ use super::memory_accounting::Cost;
 use super::super_streams::NewSuperStream;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::machine::ApplyMeta;
-use crate::memory_accounts::{Owner, Shares};
 use crate::meta::command::{Destination, MetaCommand};
 use crate::meta::machine::{MetaMachine, Outcome};
-use crate::meta::protocols::kafka_topics::TopicCommand;
+use crate::meta::protocols::kafka_topic_settings::TopicCommand;
 use crate::meta::record_types::ExchangeKind;
 use crate::meta::replies_and_changes::{Change, Refusal};
+use crate::tenant_memory_accounts::{Owner, Shares};
 
 /// The tag of [`MetaCommand::Charged`].
 const CHARGED: u8 = 23;

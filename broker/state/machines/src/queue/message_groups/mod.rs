@@ -12,16 +12,16 @@
 //! | `group_key` | the group that a message belongs to |
 //! | `ready_messages` | the waiting messages, and the rule for when a group may deliver |
 //! | `dispatch` | which consumer gets the next message |
-//! | `group_lookup`, `deterministic_slab` | the groups, by name and by number |
+//! | `compact_group_table`, `deterministic_slab` | the groups, by name and by number |
 //! | `waiting_positions` | the waiting messages of one group |
 //! | `round_robin` | the order in which groups deliver |
 //! | `snapshots`, `invariants`, `monitoring_report` | what is stored, checked and shown |
 //! | `planted_bugs` | the bugs that the simulator plants here |
 
+mod compact_group_table;
 mod deterministic_slab;
 mod dispatch;
 mod group_key;
-mod group_lookup;
 mod invariants;
 mod monitoring_report;
 #[cfg(feature = "mutants")]

@@ -1,8 +1,8 @@
 //! Holds the ready messages of all message groups of a queue, and decides when a group may deliver.
 
+use super::compact_group_table::{Directory, MessageGroup};
 use super::deterministic_slab::MessageGroupNumber;
 use super::group_key::Grouping;
-use super::group_lookup::{Directory, MessageGroup};
 use super::round_robin::RoundRobin;
 use crate::codec::Message;
 use crate::ids::{ConsumerId, MessageRef};

@@ -15,7 +15,7 @@
 //! | `offset_jump_after_recovery` | the jump of offsets, and lost payloads |
 //! | `in_place_restore` | copies a stream into a running cluster |
 //! | `named_consumers` | named consumers: their stored offsets, and which one is active |
-//! | `commands` | what the machine of the group does with its streams |
+//! | `apply_commands` | what the machine of the group does with its streams |
 //! | `record_batch`, `producer_state`, `idempotent_producers` | Kafka's record batches; the last batches of idempotent producers |
 //! | `transactions`, `aborted_transactions` | Kafka's open transactions; the records of aborted ones |
 //! | `read_committed_end` | the last committed records, and the lag up to them |
@@ -24,9 +24,9 @@
 //! | `integrity_checks` | invariants, and the comparison of payloads with checksums |
 
 mod aborted_transactions;
+mod apply_commands;
 mod bloom_filter;
 mod chunk;
-mod commands;
 mod compaction;
 mod idempotent_producers;
 mod in_place_restore;

@@ -6,9 +6,9 @@
 //! The text is read once, while a bit set tracks the positions in the name at which a match can be. There is no
 //! backtracking, so the time is at most proportional to the product of both lengths.
 
-mod syntax;
+mod supported_regex_subset;
 
-use syntax::{Class, Repetition, Token, Tokens};
+use supported_regex_subset::{Class, Repetition, Token, Tokens};
 
 /// A longer pattern is a list of names, which an automaton matches much faster.
 const MAX_TEXT_BYTES: usize = 4 << 10;
@@ -23,12 +23,15 @@ pub(super) struct Variables<'a> {
 
 impl Variables<'_> {
     /// Each stands for itself.
-    pub const UNEXPANDED: Self =
-        Self { username: Some(syntax::USERNAME), vhost: Some(syntax::VHOST), client_id: Some(syntax::CLIENT_ID) };
+    pub const UNEXPANDED: Self = Self {
+        username: Some(supported_regex_subset::USERNAME),
+        vhost: Some(supported_regex_subset::VHOST),
+        client_id: Some(supported_regex_subset::CLIENT_ID),
+    };
 }
 
 pub(super) fn supports(text: &str) -> bool {
-    text.len() <= MAX_TEXT_BYTES && syntax::is_supported(text)
+    text.len() <= MAX_TEXT_BYTES && supported_regex_subset::is_supported(text)
 }
 
 /// `text` must be one that this module [`supports`].
