@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use holdfast::{
     api::v1alpha1::{BackupPhase, MessageQueueBackup, no_prune_annotations},
-    controllers::messagequeuebackup::recreated_object::outcome_of,
+    controllers::messagequeuebackup::skip_if_recreated::outcome_of,
     resources::volume_snapshot_checks::{imported_content_name, snapshot_kind, volume_snapshots},
 };
 use kube::{

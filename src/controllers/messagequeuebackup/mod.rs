@@ -22,7 +22,7 @@ pub mod build;
 pub mod existence_check;
 pub mod observe;
 pub mod plan;
-pub mod recreated_object;
+pub mod skip_if_recreated;
 pub mod snapshot_classes;
 mod status;
 pub mod unpin_deleted_backups;
@@ -45,7 +45,7 @@ async fn advance(backup: MessageQueueBackup, ctx: Arc<Context>) -> Result<Action
     if backup.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
-    if let Some(next) = recreated_object::restore_status(&ctx, &backup, now).await? {
+    if let Some(next) = skip_if_recreated::restore_status(&ctx, &backup, now).await? {
         return Ok(next);
     }
     let phase = backup.status_or_default().phase;

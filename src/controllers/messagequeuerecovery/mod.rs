@@ -27,7 +27,7 @@ use crate::{
 };
 
 pub mod plan;
-mod prevent_rerun;
+mod skip_if_recreated;
 mod status;
 
 use plan::{Situation, Step};
@@ -61,7 +61,7 @@ async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Ac
         return Ok(Action::await_change());
     }
     let now = (ctx.clock)();
-    if prevent_rerun::restore_status(&ctx, &recovery, now).await? {
+    if skip_if_recreated::restore_status(&ctx, &recovery, now).await? {
         return Ok(Action::await_change());
     }
     let Some((situation, observed)) = look(&ctx, &recovery, now).await? else { return Ok(Action::await_change()) };

@@ -19,7 +19,6 @@ use holdfast_machines::meta::MetaReply;
 use holdfast_machines::queue::QueueReply;
 use holdfast_machines::time::{Duration, Instant};
 
-use super::authorization_preflight;
 use super::close_on_memory_pressure::UnreadBacklog;
 use super::close_reason::CloseReason;
 use super::coordinator_forwarding::{ForwardedRequest, pattern_of};
@@ -28,6 +27,7 @@ use super::describe_log_dirs::PendingDescribeLogDirs;
 use super::describe_producers::PendingDescribeProducers;
 use super::detect_stalled_txn_producer::AwaitedOffsets;
 use super::fetch::{Fetch, Readers};
+use super::http_auth_preflight;
 use super::idempotent_ordering::RefusedBatches;
 use super::limit_warnings::Warning;
 use super::list_offsets::PendingListOffsets;
@@ -404,9 +404,7 @@ impl Connection {
         };
         let bytes = size + header.elements * ELEMENT_BYTES;
         let state = match request {
-            Request::Produce(_)
-                if self.login.is_done() && authorization_preflight::may_start_early(&request, context) =>
-            {
+            Request::Produce(_) if self.login.is_done() && http_auth_preflight::may_start_early(&request, context) => {
                 self.start(&header, request, arrived_ms, context)
             }
             _ => State::Waiting(request.into()),
@@ -492,7 +490,7 @@ impl Connection {
                 {
                     None
                 }
-                request if !authorization_preflight::may_start(request, self.pattern.as_ref(), context) => None,
+                request if !http_auth_preflight::may_start(request, self.pattern.as_ref(), context) => None,
                 _ => return Ok(self.start_first(context)),
             },
             State::Checking(_) | State::Checked(_) | State::Verifying(_) | State::Selecting(_) => None,
@@ -506,12 +504,7 @@ impl Connection {
             State::Sizes(sizes) => sizes.poll(context),
             State::Listing(listing) => listing.poll(context),
             State::AboutTopics(about)
-                if !authorization_preflight::may_respond(
-                    header,
-                    &about.request,
-                    &self.login.client.address,
-                    context,
-                ) =>
+                if !http_auth_preflight::may_respond(header, &about.request, &self.login.client.address, context) =>
             {
                 None
             }
@@ -527,7 +520,7 @@ impl Connection {
         };
         let Some(mut response) = response else { return Ok(false) };
         if let State::Forwarded(forwarded) = state {
-            if authorization_preflight::must_repeat(&forwarded.request, context) {
+            if http_auth_preflight::must_repeat(&forwarded.request, context) {
                 *state = State::Waiting(forwarded.request.clone().into());
                 return Ok(false);
             }

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `connection`, `login` | a connection's requests and responses, in order; SASL and logins without it |
 //! | `required_permissions` | which permission each request needs on its partitions |
-//! | `authorization_preflight` | what the HTTP back end must decide before a request |
+//! | `http_auth_preflight` | what the HTTP back end must decide before a request |
 //! | `close_reason` | why this member closes a connection |
 //! | `request_arrival_time` | when a request has reached this member |
 //! | `request_context` | what a request may use |
@@ -28,7 +28,6 @@
 //! | `cluster_memory_per_user`, `memory_usage_per_user`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
 //! | `soft_memory_limit`, `per_user_throttle` | a memory account that may overshoot; work that is paced for each user |
 
-mod authorization_preflight;
 mod close_on_memory_pressure;
 mod close_reason;
 mod cluster_memory_per_user;
@@ -43,6 +42,7 @@ mod describe_producers;
 mod detect_stalled_txn_producer;
 mod fetch;
 mod hanging_transactions;
+mod http_auth_preflight;
 mod idempotent_ordering;
 mod in_flight_commands;
 mod limit_warnings;

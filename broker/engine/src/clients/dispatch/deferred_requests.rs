@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use holdfast_machines::planted_bug;
 use holdfast_session::{Outcome, Request};
 
-use super::authorization_preflight;
+use super::http_auth_preflight;
 use crate::clients::connections::session_state::Client;
 use crate::clients::gate::http_authorization;
 use crate::clients::{Clients, Connections};
@@ -47,7 +47,7 @@ impl Clients {
             return;
         }
         if client.endpoint.identity.delegation().is_some()
-            && !authorization_preflight::is_decided(conn, &request, self, cluster, cx)
+            && !http_auth_preflight::is_decided(conn, &request, self, cluster, cx)
         {
             return hold_first(conn, request, &mut self.connections);
         }
@@ -65,7 +65,7 @@ impl Clients {
         // Take the requests one by one, because a publish that fails removes the later requests of its channel from
         // `held`.
         while let Some(request) = self.connections.held(conn).and_then(VecDeque::pop_front) {
-            if !authorization_preflight::is_decided(conn, &request, self, cluster, cx) {
+            if !http_auth_preflight::is_decided(conn, &request, self, cluster, cx) {
                 hold_first(conn, request, &mut self.connections);
                 break;
             }

@@ -5,17 +5,17 @@
 //! | file | holds |
 //! |---|---|
 //! | `request_loop`, `deferred_requests` | the requests of sessions; those that wait for fresh metadata |
-//! | `authorization_preflight` | what the HTTP back end must decide before a request is served |
+//! | `http_auth_preflight` | what the HTTP back end must decide before a request is served |
 //! | `resume_throttled_connections` | the requests that wait for quotas |
 //! | `channel_methods` | synchronous methods, and their replies |
 //! | `queue_responses` | confirms, replies and deliveries from groups |
 //! | `resume_pending_work` | work that takes several rounds |
 //! | `teardown`, `finish_after_disconnect` | ends of sessions; the last requests of clients that have closed their socket |
 
-mod authorization_preflight;
 mod channel_methods;
 mod deferred_requests;
 pub(super) mod finish_after_disconnect;
+mod http_auth_preflight;
 mod queue_responses;
 mod request_loop;
 mod resume_pending_work;

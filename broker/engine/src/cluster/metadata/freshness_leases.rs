@@ -273,8 +273,8 @@ impl LeaseGranter {
     }
 
     /// Handles a voter's answer, which counts for all rounds up to `round`. Returns each member that gets a lease now,
-    /// with the number of its newest request. Each grant must name `commit`, group 0's commit index here. `halves` has
-    /// one list of voters, or two during a joint membership. A majority of each list must agree (Raft §4.3).
+    /// with the number of its newest request. Each grant must name `commit`, group 0's commit index here. `voter_sets`
+    /// has one list of voters, or two during a joint membership. A majority of each list must agree (Raft §4.3).
     pub(crate) fn acknowledged(
         &mut self,
         from: MemberId,

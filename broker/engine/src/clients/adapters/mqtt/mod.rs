@@ -5,7 +5,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `client_id_claims` | client ids, and the permissions to take one |
-//! | `http_authorization_prefetch` | what the HTTP back end must decide before a call |
+//! | `http_auth_preflight` | what the HTTP back end must decide before a call |
 //! | `state_machine_conversions` | between the session's types and those of the machines |
 //! | `session_expiry_and_wills` | the wills and the expiry of sessions, on the leader of the metadata |
 //! | `retained_writes` | batches of retained messages |
@@ -17,7 +17,7 @@
 
 mod client_counts;
 mod client_id_claims;
-mod http_authorization_prefetch;
+mod http_auth_preflight;
 pub(in crate::clients) mod offline_qos0;
 pub(crate) mod replica_memory_limits;
 mod retained_read_budget;
