@@ -132,7 +132,7 @@ pub fn check_full_disk<F: FileSystem>(fs: &F) {
     let mut was_killed = false;
     let failed = loop {
         run_task(&mut journal);
-        spaces.extend(journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space));
+        spaces.extend(journal.maintenance_report().expect("maintenance").and_then(|maintenance| maintenance.space));
         let is_short = |space: &Space| space.reserve_bytes == 0 && space.free_bytes < segment_bytes;
         if !was_killed && spaces.last().is_some_and(is_short) {
             was_killed = true;
@@ -167,7 +167,7 @@ pub fn check_full_disk<F: FileSystem>(fs: &F) {
     for term in 1..200 {
         journal.write(&Batch { id: BatchId(0), ops: vec![hard_state(term)] }).expect("elections go on");
         run_task(&mut journal);
-        spaces.extend(journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space));
+        spaces.extend(journal.maintenance_report().expect("maintenance").and_then(|maintenance| maintenance.space));
     }
     let end = spaces.last().expect("a report");
     assert!(!end.low && end.reserve_bytes == config.reserve_bytes, "there is room again, and a reserve: {end:?}");
@@ -196,7 +196,7 @@ fn the_reserve_is_spent_when_the_disk_is_full<F: FileSystem>(fs: &F, journal: &m
     let ops = vec![checkpoint, Op::Identity(Bytes::from_static(b"who it is"))];
     journal.write(&Batch { id: BatchId(0), ops }).expect("the reserve is spent for it");
     let space =
-        journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space).expect("a report");
+        journal.maintenance_report().expect("maintenance").and_then(|maintenance| maintenance.space).expect("a report");
     assert!(space.low && space.reserve_bytes == 0, "{space:?}");
 }
 
@@ -391,7 +391,7 @@ fn a_reader_follows_the_writer_over_segments<F: FileSystem>(fs: &F) {
 
 pub fn run_task<F: FileSystem>(journal: &mut Journal<F>) -> bool {
     let Some(task) = journal.next_task() else { return false };
-    journal.task_done(task.run()).expect("the chore is done");
+    journal.task_done(task.run()).expect("the task is done");
     true
 }
 
@@ -430,7 +430,7 @@ fn a_spare_segment_is_used_or_removed<F: FileSystem>(fs: &F) {
     while journal.segment_count() == before {
         write_one(&mut journal);
     }
-    journal.task_done(late).expect("the late chore is done");
+    journal.task_done(late).expect("the late task is done");
     assert_eq!(names(), journal.segment_count());
     let last = write_one(&mut journal);
     let (_, recovered) = Journal::open(fs.clone(), small_config(3)).expect("open again");
@@ -440,8 +440,11 @@ fn a_spare_segment_is_used_or_removed<F: FileSystem>(fs: &F) {
 fn a_reserve_is_kept_and_counted<F: FileSystem>(fs: &F) {
     let config = JournalConfig { reserve_bytes: 64 << 10, low_space_bytes: 1, ..small_config(1) };
     let (mut journal, _) = Journal::open(fs.clone(), config).expect("open");
-    let space =
-        journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space).expect("a first look");
+    let space = journal
+        .maintenance_report()
+        .expect("maintenance")
+        .and_then(|maintenance| maintenance.space)
+        .expect("a first look");
     assert_eq!((space.reserve_bytes, space.low), (64 << 10, false));
     assert!(space.free_bytes > 0 && space.free_bytes <= space.total_bytes);
     assert_eq!(fs.open("reserve").expect("the reserve").len().expect("len"), 64 << 10);
@@ -450,8 +453,11 @@ fn a_reserve_is_kept_and_counted<F: FileSystem>(fs: &F) {
     fs.open("reserve").expect("open").set_len(5).expect("cut");
     let (mut journal, recovered) = Journal::open(fs.clone(), config).expect("open again");
     assert_eq!(recovered.findings, []);
-    let space =
-        journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space).expect("a first look");
+    let space = journal
+        .maintenance_report()
+        .expect("maintenance")
+        .and_then(|maintenance| maintenance.space)
+        .expect("a first look");
     assert_eq!((space.reserve_bytes, space.low), (64 << 10, false));
 }
 

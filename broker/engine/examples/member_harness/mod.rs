@@ -192,9 +192,9 @@ impl Driver {
             self.journal.task_done(done).expect("a disk with room");
         }
         while let Some(task) = self.journal.next_task() {
-            self.tasks.todo.send(task).expect("the thread of the chores");
+            self.tasks.todo.send(task).expect("the thread of the tasks");
             if self.waits_for_tasks {
-                let done = self.tasks.done.recv().expect("the thread of the chores");
+                let done = self.tasks.done.recv().expect("the thread of the tasks");
                 self.journal.task_done(done).expect("a disk with room");
             }
         }

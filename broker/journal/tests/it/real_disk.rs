@@ -116,7 +116,7 @@ fn free_space_is_reported_for_every_new_segment() {
         told.extend(
             journal
                 .maintenance_report()
-                .expect("upkeep")
+                .expect("maintenance")
                 .and_then(|maintenance| maintenance.space)
                 .map(|space| space.free_bytes),
         );

@@ -94,8 +94,8 @@ pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
 
 async fn play(amqp: &Amqp, setup: &Setup) -> Result<(), Stop> {
     amqp.connected().await;
-    let mourning = amqp.open(DEAD_LETTER_CHANNEL).await?;
-    setup.declare(&mourning).await?;
+    let dead_letter_channel = amqp.open(DEAD_LETTER_CHANNEL).await?;
+    setup.declare(&dead_letter_channel).await?;
     let (channel, mode) = open(amqp).await?;
     let mut user = User {
         amqp,
@@ -115,14 +115,14 @@ async fn play(amqp: &Amqp, setup: &Setup) -> Result<(), Stop> {
             60..78 => user.settle().await?,
             78..80 => user.purge().await?,
             80..86 => user.reopen().await?,
-            86..90 => user.read_dead_letters(&mourning).await?,
+            86..90 => user.read_dead_letters(&dead_letter_channel).await?,
             _ => amqp.pause(amqp.range(0, 400_000)).await?,
         }
     }
-    user.read_dead_letters(&mourning).await?;
+    user.read_dead_letters(&dead_letter_channel).await?;
     user.channel.close().await?;
-    mourning.delete(&setup.queue).await?;
-    mourning.close().await
+    dead_letter_channel.delete(&setup.queue).await?;
+    dead_letter_channel.close().await
 }
 
 async fn open(amqp: &Amqp) -> Result<(Channel, PublishMode), Stop> {

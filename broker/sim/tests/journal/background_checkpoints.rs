@@ -38,7 +38,7 @@ fn begun(disk: &SimDisk, bytes: usize) -> Journal<SimDisk> {
 }
 
 fn told(journal: &mut Journal<SimDisk>) -> Vec<CheckpointStored> {
-    journal.maintenance_report().expect("upkeep").unwrap_or_default().checkpoints
+    journal.maintenance_report().expect("maintenance").unwrap_or_default().checkpoints
 }
 
 fn checkpoint_after_power_loss(disk: &SimDisk) -> Option<u64> {
@@ -58,7 +58,7 @@ fn a_background_checkpoint_counts_only_with_its_mark_in_the_log() {
             let mut journal = begun(&disk, bytes);
             if tasks {
                 assert_eq!(told(&mut journal), [], "it is not even stored");
-                let task = std::iter::from_fn(|| journal.next_task()).next().expect("it is stored by a chore");
+                let task = std::iter::from_fn(|| journal.next_task()).next().expect("it is stored by a task");
                 let done = task.run();
                 journal.task_done(done).expect("done");
             }
@@ -92,7 +92,7 @@ fn later_records_of_a_group_drop_its_background_checkpoint() {
         for (stored_before, bytes) in [(false, LARGE), (true, LARGE), (false, SMALL)] {
             let disk = SimDisk::default();
             let mut journal = begun(&disk, bytes);
-            let task = (bytes == LARGE).then(|| journal.next_task().expect("a chore"));
+            let task = (bytes == LARGE).then(|| journal.next_task().expect("a task"));
             let done = task.map(|task| task.run());
             if stored_before {
                 done.into_iter().for_each(|done| journal.task_done(done).expect("done"));
@@ -122,7 +122,7 @@ fn a_full_disk_keeps_the_previous_checkpoint() {
     let disk = SimDisk::default();
     let mut journal = begun(&disk, LARGE);
     disk.set_capacity(Some(0));
-    let done = journal.next_task().expect("a chore").run();
+    let done = journal.next_task().expect("a task").run();
     journal.task_done(done).expect("a full disk is no failure here");
     let told = told(&mut journal);
     assert_eq!(told, [CheckpointStored { key: test_key(1), id: 77, stored: false }]);
@@ -140,7 +140,7 @@ fn a_running_journal_can_read_a_checkpoint_back() {
             while let Some(task) = journal.next_task() {
                 journal.task_done(task.run()).expect("done");
             }
-            found.extend(journal.maintenance_report().expect("upkeep").unwrap_or_default().read_back);
+            found.extend(journal.maintenance_report().expect("maintenance").unwrap_or_default().read_back);
         }
         found.into_iter().map(|(key, checkpoint)| (key, checkpoint.map(|found| (found.index, found.machine)))).collect()
     };

@@ -156,7 +156,7 @@ fn damage_to_the_last_batch_of_an_idle_journal_is_not_a_torn_tail() {
     let scene = scene_then(6, |disk, mut journal| {
         let (syncs, used) = (disk.syncs(), journal.used_bytes());
         for _ in 0..20 {
-            journal.maintenance_report().expect("upkeep");
+            journal.maintenance_report().expect("maintenance");
         }
         assert_eq!(disk.syncs(), syncs + 1, "an idle spell costs one write");
         assert_eq!(journal.used_bytes(), used + BLOCK as u64, "of one block");

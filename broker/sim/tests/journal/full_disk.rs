@@ -91,7 +91,7 @@ fn a_reserve_refused_by_a_quota_does_not_stop_other_tasks() {
     assert!(kept_up(&mut journal).space.is_some_and(|space| space.reserve_bytes == 0), "it is spent");
     let (key, machine) = (test_key(1), Bytes::from(vec![7; 2_000]));
     write(&mut journal, vec![Op::BackgroundCheckpoint { key, id: 1, index: 1, term: 1, conf: Bytes::new(), machine }]);
-    assert!((0..20).any(|_| !run_task(&mut journal)), "the chores come to an end");
+    assert!((0..20).any(|_| !run_task(&mut journal)), "the tasks come to an end");
     assert_eq!(stored(&kept_up(&mut journal)), 1);
     // The reported free space does not show that the quota was raised.
     disk.set_quota(None);
@@ -276,7 +276,7 @@ fn queues_that_keep_full_segments_are_named_on_a_nearly_full_disk() {
     let keys = [test_key(1), test_key(2), test_key(3)];
     let (disk, mut journal, last) = nearly_full_of_queues(keys[0], &keys[1..]);
     let named =
-        |journal: &mut Journal<SimDisk>| journal.maintenance_report().expect("upkeep").unwrap_or_default().pinning;
+        |journal: &mut Journal<SimDisk>| journal.maintenance_report().expect("maintenance").unwrap_or_default().pinning;
     assert_eq!(named(&mut journal), [], "there is room, and all that is in the logs may be needed");
     disk.set_capacity(Some(disk.used_bytes() + 1_000));
     assert_eq!(named(&mut journal), keys);
@@ -303,7 +303,7 @@ fn a_nearly_full_disk_collects_garbage_from_mostly_live_segments() {
         for _ in 0..400 {
             journal.grant(1_000);
             run_task(journal);
-            let maintenance = journal.maintenance_report().expect("upkeep").unwrap_or_default();
+            let maintenance = journal.maintenance_report().expect("maintenance").unwrap_or_default();
             space = maintenance.space.or(space);
             if let Some(moves) = maintenance.moves {
                 write(journal, vec![Op::MovesTaken { id: moves.id }]);

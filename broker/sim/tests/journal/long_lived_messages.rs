@@ -56,7 +56,7 @@ fn run(kept: u64, low_space_bytes: u64) -> Outcome {
         places.insert(index, written.records[0].location);
         while run_task(&mut journal) {}
         run_task(&mut journal);
-        let maintenance = journal.maintenance_report().expect("upkeep").unwrap_or_default();
+        let maintenance = journal.maintenance_report().expect("maintenance").unwrap_or_default();
         if maintenance.pinning.contains(&stream) {
             compacts_at.get_or_insert(index + 5);
         }

@@ -223,7 +223,7 @@ fn an_older_segment_that_counts_as_lost_is_kept() {
     disk.make_unreadable(&oldest, 0);
     let (mut journal, recovered) = disk.open_journal(small_config(2)).expect("it goes on without the segment");
     assert!(recovered.forgetful);
-    journal.maintenance_report().expect("upkeep");
+    journal.maintenance_report().expect("maintenance");
     while run_task(&mut journal) {}
     let files = disk.list().expect("list");
     assert!(files.contains(&format!("{oldest}.unread")), "{files:?}");
@@ -242,11 +242,11 @@ fn a_partly_readable_segment_is_kept_when_nothing_needs_it() {
     let destroyed = recovered.groups.iter().map(|group| Op::Destroy { key: group.key });
     let ops = destroyed.chain([Op::Identity(Bytes::from_static(b"me"))]).collect();
     journal.write(&Batch { id: BatchId(0), ops }).expect("write");
-    journal.maintenance_report().expect("upkeep");
+    journal.maintenance_report().expect("maintenance");
     while run_task(&mut journal) {}
     let files = disk.list().expect("list");
     assert!(files.contains(&format!("{oldest}.unread")) && !files.contains(&oldest), "{files:?}");
-    let told = journal.maintenance_report().expect("upkeep").unwrap_or_default().findings;
+    let told = journal.maintenance_report().expect("maintenance").unwrap_or_default().findings;
     assert!(matches!(&told[..], [finding] if finding.what.contains("kept as")), "{told:?}");
     drop(journal);
     assert_eq!(open(&disk, 4).findings, []);

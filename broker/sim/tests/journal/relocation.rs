@@ -165,10 +165,10 @@ impl Scene {
     fn keep_up(&mut self, journal: &mut Journal<SimDisk>) {
         for _ in 0..3 {
             if let Some(task) = journal.next_task() {
-                journal.task_done(task.run()).expect("a chore");
+                journal.task_done(task.run()).expect("a task");
             }
         }
-        if let Some(maintenance) = journal.maintenance_report().expect("upkeep") {
+        if let Some(maintenance) = journal.maintenance_report().expect("maintenance") {
             self.take_maintenance(&maintenance);
         }
     }
@@ -284,9 +284,9 @@ fn a_group_that_keeps_old_segments_is_named_until_it_compacts() {
     for _ in 0..600 {
         scene.step(&mut journal, |_, _| false);
         while let Some(task) = journal.next_task() {
-            journal.task_done(task.run()).expect("a chore");
+            journal.task_done(task.run()).expect("a task");
         }
-        let maintenance = journal.maintenance_report().expect("upkeep").unwrap_or_default();
+        let maintenance = journal.maintenance_report().expect("maintenance").unwrap_or_default();
         named += maintenance.pinning.iter().filter(|key| **key == idle).count();
         scene.take_maintenance(&maintenance);
     }
@@ -316,9 +316,9 @@ fn an_idle_journal_names_the_groups_that_keep_the_segments_of_a_purged_queue() {
         let mut named = Vec::new();
         for _ in 0..30 {
             while let Some(task) = journal.next_task() {
-                journal.task_done(task.run()).expect("a chore");
+                journal.task_done(task.run()).expect("a task");
             }
-            named.extend(journal.maintenance_report().expect("upkeep").unwrap_or_default().pinning);
+            named.extend(journal.maintenance_report().expect("maintenance").unwrap_or_default().pinning);
         }
         named
     };
@@ -368,9 +368,10 @@ fn moved_bytes_are_limited_by_writes_and_grants() {
         while idle < 10 {
             idle += 1;
             while let Some(task) = journal.next_task() {
-                journal.task_done(task.run()).expect("a chore");
+                journal.task_done(task.run()).expect("a task");
             }
-            if let Some(moves) = journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.moves)
+            if let Some(moves) =
+                journal.maintenance_report().expect("maintenance").and_then(|maintenance| maintenance.moves)
             {
                 moved += moves.bodies.iter().map(|body| u64::from(body.to.len)).sum::<u64>();
                 write(journal, vec![Op::MovesTaken { id: moves.id }]);

@@ -40,7 +40,7 @@ fn scrub(journal: &mut Journal<SimDisk>, files: usize) -> BTreeSet<String> {
     }
     journal
         .maintenance_report()
-        .expect("upkeep")
+        .expect("maintenance")
         .unwrap_or_default()
         .findings
         .into_iter()

@@ -93,7 +93,7 @@ fn scrubbed(journal: &mut Journal<SimDisk>) -> MaintenanceReport {
     while journal.is_scrubbing() {
         journal.grant(1 << 20);
         run_task(journal);
-        if let Some(maintenance) = journal.maintenance_report().expect("upkeep") {
+        if let Some(maintenance) = journal.maintenance_report().expect("maintenance") {
             all.damaged.extend(maintenance.damaged);
             all.findings.extend(maintenance.findings);
             all.lost_checkpoints.extend(maintenance.lost_checkpoints);
@@ -155,7 +155,7 @@ fn a_scrub_finds_any_changed_byte_in_a_checkpoint() {
 #[test]
 fn a_footer_that_found_no_space_is_written_later() {
     let (disk, mut journal) = filled(2);
-    journal.maintenance_report().expect("upkeep");
+    journal.maintenance_report().expect("maintenance");
     disk.set_capacity(Some(0));
     while run_task(&mut journal) {}
     let has_footer = || {
@@ -166,7 +166,7 @@ fn a_footer_that_found_no_space_is_written_later() {
     };
     assert!(!has_footer(), "there is no room for it");
     disk.set_capacity(None);
-    journal.maintenance_report().expect("upkeep");
+    journal.maintenance_report().expect("maintenance");
     assert!(journal.has_work());
     while run_task(&mut journal) {}
     assert!(has_footer());
@@ -212,7 +212,7 @@ fn damage_to_an_unused_newest_segment_marks_no_group_as_damaged() {
     let (mut journal, expected) = open(&disk);
     // Let the idle journal end with an empty batch. A start copies any other last batch to the newest segment, which
     // must stay unused here.
-    (0..20).for_each(|_| drop(journal.maintenance_report().expect("upkeep")));
+    (0..20).for_each(|_| drop(journal.maintenance_report().expect("maintenance")));
     drop(journal);
     let (mut journal, _) = Journal::open(disk.clone(), small_config(3)).expect("open");
     // On this copy, the last full segment has no footer yet.

@@ -162,7 +162,7 @@ fn after_a_burst(disk: &SimDisk) -> Journal<SimDisk> {
 
 fn idle(journal: &mut Journal<SimDisk>, seconds: u32) {
     for _ in 0..seconds {
-        journal.maintenance_report().expect("upkeep");
+        journal.maintenance_report().expect("maintenance");
         while holdfast_journal::filesystem_conformance::run_task(journal) {}
     }
 }
@@ -183,8 +183,11 @@ fn spare_files_count_as_free_and_go_before_the_disk_is_full() {
     let mut journal = after_a_burst(&disk);
     let mut leave_free = |bytes: u64| {
         disk.set_capacity(Some(disk.used_bytes() + bytes));
-        let space =
-            journal.maintenance_report().expect("upkeep").and_then(|maintenance| maintenance.space).expect("a report");
+        let space = journal
+            .maintenance_report()
+            .expect("maintenance")
+            .and_then(|maintenance| maintenance.space)
+            .expect("a report");
         idle(&mut journal, 1);
         (space.free_bytes >> 10, space.low, named(&disk, "spare").len())
     };
