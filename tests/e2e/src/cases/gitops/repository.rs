@@ -29,8 +29,10 @@ pub struct Repository {
 
 impl Repository {
     pub fn new(kubernetes: &Kubernetes, tool: Tool) -> Result<Self> {
+        let folder = tempfile::tempdir()?;
         // kustomize takes only a relative path to a component.
-        let folder = tempfile::tempdir_in("target")?;
+        let component = std::path::absolute("docs/examples/gitops/holdfast")?;
+        std::os::unix::fs::symlink(component, folder.path().join("holdfast"))?;
         std::fs::write(folder.path().join("inventory"), "")?;
         Ok(Self { kubernetes: kubernetes.clone(), tool, objects: BTreeMap::new(), folder })
     }
@@ -52,7 +54,7 @@ impl Repository {
         let kustomization = json!({
             "namespace": self.kubernetes.namespace,
             "namePrefix": "git-",
-            "components": ["../../docs/examples/gitops/holdfast"],
+            "components": ["holdfast"],
             "resources": ["objects.yaml"],
             "secretGenerator": [{ "name": "login", "literals": ["username=app", "password=secret"] }],
         });
