@@ -22,14 +22,20 @@ SPECIAL_PYTHON = {
     "tests/manual/test_tutorials.py": "make test-tutorials",
     "tests/packaging/test_image.py": "make test-packaging CASE=image",
 }
-SPECIAL_E2E = {"operator-upgrade": "make e2e-upgrade"}
+# Making and loading the images again would add half a minute to each case.
+E2E = "make e2e-needs e2e-again CASE={}"
+# These need further images.
+SPECIAL_E2E = {"operator-upgrade": "make e2e-upgrade", "canary": "make e2e CASE=canary"}
 # The other profiles of the simulator get 20 seeds.
 SEEDS = dict.fromkeys(["mixed", "dialects", "amqp1", "shovels", "streams", "kafka", "transactions"], 200) | {"slow": 120, "clients": 50}
 
 
 def listed(pattern: str, *command: str) -> list[str]:
     """The names that a command prints, each once."""
-    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    try:
+        done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    except FileNotFoundError:
+        sys.exit(f"{command[0]} is needed to list its cases: run make test first")
     names = list(dict.fromkeys(re.findall(pattern, done.stdout, re.MULTILINE)))
     if done.returncode or not names:
         sys.exit(f"{' '.join(command)} has failed to list its cases:\n{done.stdout[-3000:]}")
@@ -85,7 +91,7 @@ def everything() -> Iterator[Stage]:
     yield from ci()
     yield Stage(f"make previous PREVIOUS={LAST_RELEASE}")
     for case in listed(r"^\S+", binary("holdfast-e2e"), "list"):
-        yield Stage(SPECIAL_E2E.get(case, f"make e2e CASE={case}"))
+        yield Stage(SPECIAL_E2E.get(case, E2E.format(case)))
     yield Stage("make demo BUILD=try")
     yield Stage("make cluster-down", Kind.SETUP)
     yield Stage(f"make test-rust FLAGS='--ignored --skip {' --skip '.join(SPECIAL_RUST)}'")

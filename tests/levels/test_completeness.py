@@ -75,7 +75,7 @@ def test_pytest_collects_each_test_in_python() -> None:
 
 
 def test_each_drill_and_end_to_end_case_runs(commands: list[str]) -> None:
-    for file, command in ("e2e/src/cases/mod.rs", "make e2e CASE={}"), ("drill/src/faults/mod.rs", "make drill FAULT={}"):
+    for file, command in ("e2e/src/cases/mod.rs", plan.E2E), ("drill/src/faults/mod.rs", "make drill FAULT={}"):
         names = re.findall(r'\bname: "([\w-]+)"', (ROOT / "tests" / file).read_text())
         assert names
         assert not [name for name in names if plan.SPECIAL_E2E.get(name, command.format(name)) not in commands]
