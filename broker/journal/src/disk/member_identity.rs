@@ -35,7 +35,7 @@ pub(crate) fn store<F: FileSystem>(fs: &F, identity: &StoredIdentity) -> Result<
     let crc = crc_around(&out, 8);
     out[8..12].copy_from_slice(&crc.to_le_bytes());
     for copy in COPIES {
-        replace_file(fs, copy, &out)?;
+        replace_file(fs, copy, &[&out])?;
         fs.sync_dir().map_err(|error| JournalError::io("sync directory", copy, error))?;
     }
     Ok(())

@@ -12,12 +12,15 @@ use crate::format::integer_encoding::Cursor;
 use crate::format::record::{CheckpointMark, CheckpointPlace};
 use crate::types::{Checkpoint, JournalError, RaftGroupKey};
 use bytes::Bytes;
+use crc32c::crc32c_append;
 use std::io;
 
 const MAGIC: [u8; 8] = *b"HFCHKPNT";
 const HEADER_BYTES: usize = 68;
 /// Offset of the checksum, which covers all other bytes of the file.
 pub(crate) const CHECKPOINT_CRC_AT: usize = 8;
+/// A state up to this size is copied behind its header, which saves a write. For a larger one, the memory matters more.
+const MAX_COPIED_BYTES: usize = 1 << 20;
 
 pub(crate) fn checkpoint_name(key: RaftGroupKey, mark: &CheckpointMark) -> Option<String> {
     let CheckpointPlace::File { sequence } = mark.place else { return None };
@@ -52,16 +55,22 @@ pub(crate) fn store<F: FileSystem>(
     key: RaftGroupKey,
     checkpoint: &Checkpoint,
 ) -> Result<(), JournalError> {
-    replace_file(fs, name, &encode(key, checkpoint))
+    match checkpoint.machine.len() <= MAX_COPIED_BYTES {
+        true => replace_file(fs, name, &[&encode(key, checkpoint)]),
+        false => replace_file(fs, name, &[&encode_prefix(key, checkpoint), &checkpoint.machine]),
+    }
 }
 
 /// Writes a temporary file, syncs it and renames it. The name is durable after the caller's `sync_dir`.
-pub(crate) fn replace_file<F: FileSystem>(fs: &F, name: &str, bytes: &[u8]) -> Result<(), JournalError> {
+pub(crate) fn replace_file<F: FileSystem>(fs: &F, name: &str, parts: &[&[u8]]) -> Result<(), JournalError> {
     let temporary_name = format!("{name}.tmp");
     let file = fs.create(&temporary_name, 0).map_err(|error| JournalError::io("create", &temporary_name, error))?;
-    let written = file.write_at(0, bytes).map_err(|error| JournalError::io("write", &temporary_name, error));
+    let written = parts
+        .iter()
+        .try_fold(0, |offset, part| file.write_at(offset, part).map(|()| offset + part.len() as u64))
+        .map_err(|error| JournalError::io("write", &temporary_name, error));
     let synced =
-        written.and_then(|()| file.sync_data().map_err(|error| JournalError::io("sync", &temporary_name, error)));
+        written.and_then(|_| file.sync_data().map_err(|error| JournalError::io("sync", &temporary_name, error)));
     if synced.is_err() {
         // An incomplete temporary file takes space, and would prevent another attempt.
         let _ = fs.remove(&temporary_name);
@@ -94,7 +103,12 @@ pub(crate) fn read_file<F: FileSystem>(fs: &F, name: &str) -> io::Result<Bytes> 
 }
 
 fn encode(key: RaftGroupKey, checkpoint: &Checkpoint) -> Vec<u8> {
-    let mut out = Vec::with_capacity(HEADER_BYTES + checkpoint.conf.len() + checkpoint.machine.len());
+    [&encode_prefix(key, checkpoint)[..], &checkpoint.machine].concat()
+}
+
+/// All that comes before the machine's state. Its checksum covers that state too.
+fn encode_prefix(key: RaftGroupKey, checkpoint: &Checkpoint) -> Vec<u8> {
+    let mut out = Vec::with_capacity(HEADER_BYTES + checkpoint.conf.len());
     out.extend_from_slice(&MAGIC);
     out.extend_from_slice(&[0; 4]);
     for number in [1, key.incarnation.counter, checkpoint.conf.len() as u32, 0] {
@@ -105,8 +119,7 @@ fn encode(key: RaftGroupKey, checkpoint: &Checkpoint) -> Vec<u8> {
         out.extend_from_slice(&number.to_le_bytes());
     }
     out.extend_from_slice(&checkpoint.conf);
-    out.extend_from_slice(&checkpoint.machine);
-    let crc = crc_around(&out, CHECKPOINT_CRC_AT);
+    let crc = crc32c_append(crc_around(&out, CHECKPOINT_CRC_AT), &checkpoint.machine);
     out[CHECKPOINT_CRC_AT..CHECKPOINT_CRC_AT + 4].copy_from_slice(&crc.to_le_bytes());
     out
 }

@@ -177,9 +177,11 @@ impl Machine for AnyMachine {
             AnyMachine::Meta(machine) => (META, machine.snapshot()),
             AnyMachine::Queue(machine) => (QUEUE, machine.snapshot()),
         };
-        let mut out = Vec::with_capacity(inner.len() + 1);
-        out.push(tag);
-        out.extend_from_slice(&inner);
+        // This reuses the buffer. A small member has no memory for another copy of a large state.
+        let mut out = Vec::from(inner);
+        out.reserve_exact(1);
+        out.insert(0, tag);
+        out.shrink_to_fit();
         Bytes::from(out)
     }
 
