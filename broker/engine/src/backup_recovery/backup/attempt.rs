@@ -10,9 +10,10 @@
 //! round closes the effect barrier on every member, so that all effects are held back. The place of each group is its
 //! leader's commit index.
 //!
-//! The cut is valid once *two* rounds give the same proven places. The second round proves that each leader still led
-//! its group after all places were recorded. No other member can therefore have sent effects in between. This depends
-//! on no member's clock, and later leaders need not know of the barrier.
+//! A *collection* gathers the answers of as many rounds as it takes to get a proven place for every group. The cut is
+//! valid once *two* collections give the same places. The second begins after the first is complete, so it proves that
+//! each leader still led its group after all places were recorded. No other member can therefore have sent effects in
+//! between. This depends on no member's clock, and later leaders need not know of the barrier.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +33,9 @@ const TIMEOUT: Duration = Duration::from_millis(300);
 /// pause for clients, even with 10,000 queues.
 const HOLD_WITHIN: Duration = Duration::from_secs(3);
 const ASK_EVERY: Duration = Duration::from_millis(100);
+/// The interval while a live member has not answered the last round. An answer lists thousands of groups, so asking
+/// faster would only put a busy member further behind.
+const ASK_SLOW_MEMBERS_EVERY: Duration = Duration::from_millis(500);
 
 /// The coordinator's next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,20 +65,22 @@ pub(crate) struct Attempt {
     began: Instant,
     asked: Option<Instant>,
     round: u32,
+    /// The first round of the present collection.
+    collected_from: u32,
     /// When the effect barrier was closed; `None` while it is open.
     closed_at: Option<Instant>,
     /// Groups without a proven leader. The cut leaves them out, as the caller has allowed.
     pub missing: BTreeSet<RaftGroupId>,
     allow_partial: bool,
-    /// Members that have answered any round.
-    answered: BTreeSet<MemberId>,
+    /// The round of each member's latest answer.
+    answered: BTreeMap<MemberId, u32>,
     /// Groups whose leadership was proven before the effect barrier was closed.
     seen: BTreeSet<RaftGroupId>,
-    /// For each group, the answer with the highest term in the present round.
+    /// For each group, the answer with the highest term in the present collection.
     led: BTreeMap<RaftGroupId, (MemberId, LedRaftGroupPlace)>,
     /// The groups in the metadata at the place of group 0.
     listed: Option<BTreeSet<RaftGroupId>>,
-    /// The places of an earlier round, which another round must confirm.
+    /// The places of the previous collection, which the present one must confirm.
     candidate: Option<BTreeMap<RaftGroupId, (MemberId, RaftGroupCut)>>,
 }
 
@@ -84,8 +90,8 @@ impl Attempt {
     }
 
     pub fn answered(&mut self, from: MemberId, round: u32, led: Vec<LedRaftGroupPlace>, groups: Vec<RaftGroupId>) {
-        self.answered.insert(from);
-        if round != self.round {
+        self.answered.insert(from, round);
+        if round < self.collected_from {
             return;
         }
         for one in led {
@@ -112,16 +118,23 @@ impl Attempt {
         }
     }
 
+    fn begin_collection(&mut self, now: Instant) -> Step {
+        self.collected_from = self.round + 1;
+        self.led.clear();
+        self.listed = None;
+        self.ask(now)
+    }
+
     fn ask(&mut self, now: Instant) -> Step {
         self.round += 1;
         self.asked = Some(now);
-        self.led.clear();
-        self.listed = None;
         Step::Ask { round: self.round, closes: self.closed_at.is_some() }
     }
 
-    fn is_due(&self, now: Instant) -> bool {
-        self.asked.is_none_or(|at| now.since(at) >= ASK_EVERY)
+    fn is_due(&self, now: Instant, view: &View<'_>) -> bool {
+        let all_keep_up = view.live.iter().all(|member| self.answered.get(member) == Some(&self.round));
+        let interval = if all_keep_up { ASK_EVERY } else { ASK_SLOW_MEMBERS_EVERY };
+        self.asked.is_none_or(|at| now.since(at) >= interval)
     }
 
     fn prepare(&mut self, now: Instant, view: &View<'_>) -> Step {
@@ -129,18 +142,19 @@ impl Attempt {
         let all = std::iter::once(RaftGroupId::META).chain(view.groups.iter().copied());
         let unproven: BTreeSet<RaftGroupId> = all.filter(|group| !self.seen.contains(group)).collect();
         let late = waited >= PREPARE_WITHIN;
-        let is_whole = unproven.is_empty() && (waited >= TIMEOUT || view.live.is_subset(&self.answered));
+        let all_answered = view.live.iter().all(|member| self.answered.contains_key(member));
+        let is_whole = unproven.is_empty() && (waited >= TIMEOUT || all_answered);
         let is_partial = late && self.allow_partial && !unproven.contains(&RaftGroupId::META);
         if is_whole || is_partial {
             self.missing = unproven;
             self.closed_at = Some(now);
-            return self.ask(now);
+            return self.begin_collection(now);
         }
         if late {
             let why = "no leader of it has a majority that answers".to_owned();
             return Step::GiveUp { why, groups: unproven.into_iter().collect() };
         }
-        if self.is_due(now) { self.ask(now) } else { Step::Wait }
+        if self.is_due(now, view) { self.ask(now) } else { Step::Wait }
     }
 
     fn hold(&mut self, closed_at: Instant, now: Instant, view: &View<'_>) -> Step {
@@ -161,7 +175,10 @@ impl Attempt {
             let why = "its leader changed or did not answer within the time that a pause may take".to_owned();
             return Step::GiveUp { why, groups: open.into_iter().collect() };
         }
-        if open.is_empty() || self.is_due(now) { self.ask(now) } else { Step::Wait }
+        if open.is_empty() {
+            return self.begin_collection(now);
+        }
+        if self.is_due(now, view) { self.ask(now) } else { Step::Wait }
     }
 
     /// The groups that the cut must include: those at the place of group 0, unless they were left out or deleted since.

@@ -89,6 +89,44 @@ fn answers_to_an_earlier_round_do_not_confirm_a_barrier() {
 }
 
 #[test]
+fn a_barrier_is_cut_however_many_rounds_begin_before_an_answer_comes() {
+    for delay_ms in [1, 99, 101, 450, 1_200] {
+        let (cluster, mut attempt) = (Shown::new(2), begun(false));
+        let mut rounds_by_arrival = BTreeMap::new();
+        let end = (0..10_000).find_map(|now| {
+            if let Some(round) = rounds_by_arrival.remove(&now) {
+                cluster.answer(&mut attempt, round);
+            }
+            match cluster.next(&mut attempt, now) {
+                Step::Wait => {}
+                Step::Ask { round, .. } => drop(rounds_by_arrival.insert(now + delay_ms, round)),
+                end => return Some(end),
+            }
+            assert!(rounds_by_arrival.len() <= 4, "rounds pile up at {delay_ms} ms");
+            None
+        });
+        let two_round_trips = Duration::from_millis(2 * delay_ms);
+        assert!(matches!(end, Some(Step::Cut { pause, .. }) if pause == two_round_trips), "{delay_ms} ms: {end:?}");
+    }
+}
+
+#[test]
+fn leaders_may_be_proven_in_different_rounds_but_each_must_be_proven_twice() {
+    let (mut cluster, mut attempt) = (Shown::new(2), begun(false));
+    cluster.next(&mut attempt, 0);
+    cluster.answer(&mut attempt, 1);
+    let mut step = cluster.next(&mut attempt, 2);
+    for round in 2..6 {
+        assert_eq!(step, asks(round, true));
+        cluster.set(1, 2, 4, 101, round % 2 == 0);
+        cluster.set(2, 3, 4, 102, round % 2 == 1);
+        cluster.answer(&mut attempt, round);
+        step = cluster.next(&mut attempt, u64::from(round) * 100);
+    }
+    assert_eq!(indexes(&step), [(0, 100), (1, 101), (2, 102)]);
+}
+
+#[test]
 fn a_leader_change_during_a_barrier_needs_another_round() {
     let (mut cluster, mut attempt) = (Shown::new(2), begun(false));
     cluster.next(&mut attempt, 0);
