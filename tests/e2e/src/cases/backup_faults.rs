@@ -36,6 +36,9 @@ const ROUNDS: u32 = 3;
 /// The operator's process is stopped during each check of the backup's step. In between, it runs for this long, which
 /// is shorter than any step.
 const SLICE: Duration = Duration::from_millis(5);
+/// On a slow machine it runs for this share of a check's time instead. Otherwise it would get too little CPU to renew its
+/// Lease, and would exit.
+const MIN_RUNNING_SHARE: f64 = 0.1;
 
 pub(super) async fn run(context: &Context) -> Result<()> {
     let kubernetes = &context.kubernetes;
@@ -244,9 +247,11 @@ impl Operator {
         let end = Instant::now() + STEP;
         loop {
             self.signal("STOP").await?;
+            let stopped = Instant::now();
             let seen = async {
-                let held = if step <= Step::Manifest { held(kubernetes, brokers).await? } else { 0 };
-                Step::of(&status(kubernetes, backup).await?, held)
+                let status = status(kubernetes, backup).await?;
+                let holds_matter = step <= Step::Manifest && status["phase"] == "Barrier";
+                Step::of(&status, if holds_matter { held(kubernetes, brokers).await? } else { 0 })
             }
             .await;
             if seen.as_ref().is_ok_and(|seen| *seen == step) {
@@ -258,7 +263,7 @@ impl Operator {
                 return Ok(false);
             }
             ensure!(Instant::now() < end, "{backup} does not come to {step:?}");
-            tokio::time::sleep(SLICE).await;
+            tokio::time::sleep(SLICE.max(stopped.elapsed().mul_f64(MIN_RUNNING_SHARE))).await;
         }
     }
 

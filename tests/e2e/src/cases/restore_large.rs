@@ -37,8 +37,7 @@ const MANY_QUEUES: u32 = 10_000;
 const CONNECTIONS: usize = 3;
 const CHANNELS: usize = 8;
 
-/// The targets in docs/measurements.md.
-const PAUSE_TARGET_MS: i64 = 100;
+const PAUSE_TARGET: Duration = Duration::from_millis(100);
 const GIGABYTE_TARGET: Duration = Duration::from_secs(60);
 const MANY_TARGET: Duration = Duration::from_secs(120);
 
@@ -93,13 +92,9 @@ async fn measured(kubernetes: &Kubernetes) -> Result<()> {
     let mut pauses = report.pause_ms.clone();
     pauses.sort_unstable();
     let pause = *pauses.get(pauses.len() / 2).context("no barrier")?;
-    ensure!(pause <= PAUSE_TARGET_MS, "the pauses were {pauses:?} ms");
-    for (what, seconds, target) in [
-        ("a gigabyte", report.gigabyte_restored_s, GIGABYTE_TARGET.as_secs_f64()),
-        ("10,000 queues", report.many_restored_s, MANY_TARGET.as_secs_f64()),
-    ] {
-        ensure!(seconds <= target, "the restore of {what} took {seconds:.1} s, and should take {target} s at most");
-    }
+    report::compare("a barrier's pause", Duration::from_millis(pause.try_into()?), PAUSE_TARGET);
+    report::compare("restoring a gigabyte", Duration::from_secs_f64(report.gigabyte_restored_s), GIGABYTE_TARGET);
+    report::compare("restoring 10,000 queues", Duration::from_secs_f64(report.many_restored_s), MANY_TARGET);
     Ok(())
 }
 
