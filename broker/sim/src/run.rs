@@ -278,6 +278,7 @@ pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), Violation> {
     let arrived_us = world.frames_arrive_by_us();
     while world.step(arrived_us)? {}
     let healed_us = world.now_us;
+    world.have_faults_stopped = true;
     world.record("the faults have stopped".to_owned());
     let damage = world.full_scrub()?;
     let life = |world: &World| world.corrupted_member().map(|member| world.processes[member].life);

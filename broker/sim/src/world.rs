@@ -58,7 +58,8 @@ const MAX_RESTLESS_TICKS: u32 = 1_000;
 const ENCODING_US: [u64; 5] = [500, 40_000, 3_000, 900_000, 12_000];
 /// How long it takes to read messages that were paged out; the values are used in turn.
 const READING_US: [u64; 9] = [300, 5_000, 100, 1_000, 300_000, 200, 2_000, 100, 20_000];
-/// The same in the lane for streams. After the longest time, the gateway has turned to another replica.
+/// The same in the lane for streams. After the longest time, the gateway has turned to another replica. Such a stall is
+/// a fault, and stops with the others: two in a row take longer than a recovered cluster may keep a client waiting.
 const STREAM_READING_US: [u64; 11] = [300, 5_000, 100, 1_000, 300_000, 200, 2_000, 100, 20_000, 400, 2_500_000];
 
 /// An event on the agenda of a run.
@@ -200,6 +201,7 @@ pub struct World {
     /// What has left each member for another cluster, and was not fetched yet.
     pub leaving: Vec<(usize, Outbound)>,
     pub steps: u64,
+    pub have_faults_stopped: bool,
 }
 
 impl World {
@@ -281,6 +283,7 @@ impl World {
             link_reports: Vec::new(),
             leaving: Vec::new(),
             steps: 0,
+            have_faults_stopped: false,
         };
         for (process, disk) in world.processes.iter_mut().zip(disks) {
             process.disk = disk;
@@ -652,7 +655,8 @@ impl World {
             }
             Output::Read(reading) => {
                 let life = self.processes[member].life;
-                let times: &[u64] = if reading.is_for_stream() { &STREAM_READING_US } else { &READING_US };
+                let may_stall = reading.is_for_stream() && !self.have_faults_stopped;
+                let times: &[u64] = if may_stall { &STREAM_READING_US } else { &READING_US };
                 let takes_us = times[self.steps as usize % times.len()];
                 self.schedule(self.now_us + takes_us, Event::Read { member, life, reading });
             }
