@@ -26,6 +26,8 @@ SPECIAL_PYTHON = {
 E2E = "make e2e-needs e2e-again CASE={}"
 # These need further images.
 SPECIAL_E2E = {"operator-upgrade": "make e2e-upgrade", "canary": "make e2e CASE=canary"}
+# These queue millions of messages, or open 1,000 connections a second. The test build and its clients are too slow.
+SPECIAL_DRILLS = {fault: f"make drill FAULT={fault} BUILD=release" for fault in ["30", "31", "long-queue", "restart", "restart-long"]}
 # The other profiles of the simulator get 20 seeds.
 SEEDS = dict.fromkeys(["mixed", "dialects", "amqp1", "shovels", "streams", "kafka", "transactions"], 200) | {"slow": 120, "clients": 50}
 
@@ -100,7 +102,7 @@ def everything() -> Iterator[Stage]:
     yield Stage(".ci/install frameworks", Kind.SETUP)
     yield from slow_python()
     for fault in listed(r"^\S+", binary("holdfast-drill"), "--broker=none", "--list"):
-        yield Stage(f"make drill FAULT={fault}")
+        yield Stage(SPECIAL_DRILLS.get(fault, f"make drill FAULT={fault}"))
     yield from simulator()
     yield from map(Stage, ["make compat-rabbitmq", "make docs", "make test-csi", "tests/cluster/selftest", "make macos", "make test-release"])
     yield Stage("make soak MINUTES=3")

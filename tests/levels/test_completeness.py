@@ -75,10 +75,13 @@ def test_pytest_collects_each_test_in_python() -> None:
 
 
 def test_each_drill_and_end_to_end_case_runs(commands: list[str]) -> None:
-    for file, command in ("e2e/src/cases/mod.rs", plan.E2E), ("drill/src/faults/mod.rs", "make drill FAULT={}"):
+    for file, command, special in [
+        ("e2e/src/cases/mod.rs", plan.E2E, plan.SPECIAL_E2E),
+        ("drill/src/faults/mod.rs", "make drill FAULT={}", plan.SPECIAL_DRILLS),
+    ]:
         names = re.findall(r'\bname: "([\w-]+)"', (ROOT / "tests" / file).read_text())
         assert names
-        assert not [name for name in names if plan.SPECIAL_E2E.get(name, command.format(name)) not in commands]
+        assert not [name for name in names if special.get(name, command.format(name)) not in commands]
 
 
 def test_each_target_that_tests_runs(commands: list[str]) -> None:
