@@ -236,7 +236,8 @@ async fn an_encrypted_backup_is_restored_by_name_and_damage_is_refused() {
     };
     refused(&[], &["pages/", "the key 'k1'", "--keys-path"]);
     refused(&["--keys-path", text(&wrong)], &["pages/", "cannot be decrypted"]);
-    let (part, other) = parts_of_the_newest_base(&copy);
+    let part = largest_needed_part(&copy, &[&["--backup", "night 1"], &with_keys[..]].concat());
+    let other = parts(&copy).into_iter().find(|other| *other != part).unwrap();
     let (name, whole) = (text(part.strip_prefix(&copy).unwrap()), std::fs::read(&part).unwrap());
     let mut changed = whole.clone();
     changed[whole.len() / 2] ^= 1;
@@ -296,12 +297,21 @@ async fn a_regenerated_key_writes_nothing_and_a_damaged_page_blocks_no_earlier_t
     ended(&run(build(&archive, &new, &with_keys).args(["--time", &time])), 0, &[&page, "1 queues with 20 messages"]);
 }
 
-/// The newest part that has all the messages, which is that of the backup's base, and another part.
-fn parts_of_the_newest_base(archive: &Path) -> (PathBuf, PathBuf) {
-    let mut parts: Vec<PathBuf> =
-        std::fs::read_dir(archive.join("parts")).unwrap().map(|it| it.unwrap().path()).collect();
-    parts.sort();
-    let size = |part: &PathBuf| part.metadata().unwrap().len();
-    let largest = parts.iter().map(size).max().unwrap();
-    (parts.iter().rfind(|part| size(part) > largest / 2).unwrap().clone(), parts[0].clone())
+fn parts(archive: &Path) -> Vec<PathBuf> {
+    std::fs::read_dir(archive.join("parts")).unwrap().map(|it| it.unwrap().path()).collect()
+}
+
+/// The largest part without which a restore with these options fails. Names and sizes cannot tell: the messages may be
+/// in a base, in the log, or in both.
+fn largest_needed_part(archive: &Path, options: &[&str]) -> PathBuf {
+    let is_needed = |part: &PathBuf| {
+        let (whole, new) = (std::fs::read(part).unwrap(), NewMembers::prepare(NEW_CLUSTER, 1));
+        std::fs::remove_file(part).unwrap();
+        let built = run(&mut build(archive, &new, options));
+        std::fs::write(part, whole).unwrap();
+        !built.status.success()
+    };
+    let mut parts = parts(archive);
+    parts.sort_by_key(|part| part.metadata().unwrap().len());
+    parts.into_iter().rfind(is_needed).expect("the restore needs a part")
 }
