@@ -26,6 +26,8 @@ pub const BACKLOG: &str = "backlog";
 const BODY_BYTES: usize = 1024;
 /// How long clients keep trying. Runs are much shorter.
 const LIFETIME: Duration = Duration::from_secs(7200);
+/// Filling a queue may be slow on a busy machine, but it must not stand still for this long.
+const STALLED_AFTER: Duration = Duration::from_secs(60);
 /// The longest wait for all confirms, and for the next message while a queue is read to its end.
 const SETTLING: Duration = Duration::from_secs(120);
 /// Time limit for reading a queue to its end, even if there is progress.
@@ -281,13 +283,21 @@ impl Workload {
     /// queue is read at the end too.
     ///
     /// # Errors
-    /// If the queue cannot be declared, or a message is not confirmed within `limit`.
-    pub async fn pile_up(&mut self, count: u64, limit: Duration) -> Result<()> {
+    /// If the queue cannot be declared, or a producer gets no confirm for [`STALLED_AFTER`].
+    pub async fn pile_up(&mut self, count: u64) -> Result<()> {
         let members = self.live.consumers.len();
         let pace = Pace { rate: 0, total: count, body_bytes: 100 };
         let mut backlog = Stream::start(&self.endpoints, BACKLOG, members, pace).await?;
-        for producer in std::mem::take(&mut backlog.producers) {
-            tokio::time::timeout(limit, producer).await.context("the backlog's producers")???;
+        for (id, mut producer) in (0..).zip(std::mem::take(&mut backlog.producers)) {
+            loop {
+                let since = Instant::now();
+                if let Ok(ended) = tokio::time::timeout(STALLED_AFTER, &mut producer).await {
+                    ended??;
+                    break;
+                }
+                let has_progress = backlog.ledger.first_confirm_after(since, &[id]).is_some();
+                anyhow::ensure!(has_progress, "producer {id} of the backlog got no confirm for {STALLED_AFTER:?}");
+            }
         }
         self.backlog = Some(backlog);
         Ok(())

@@ -131,7 +131,7 @@ pub async fn again_under_the_same_name(run: &mut Run) -> Result<()> {
 /// Replicas are copied to a blank member over a slow link that is cut three times. Then the member that they are copied
 /// from dies.
 pub async fn cut_snapshot(run: &mut Run) -> Result<()> {
-    run.workload.pile_up(150_000, Duration::from_secs(120)).await?;
+    run.workload.pile_up(150_000).await?;
     let leader = run.cluster.leader_of(KEPT).await?;
     let blank = (leader + 1) % run.cluster.members.len();
     let others: Vec<usize> = (0..run.cluster.members.len()).filter(|number| *number != blank).collect();

@@ -20,7 +20,7 @@ const MANY: u64 = MILLION;
 const LONG: u64 = 2 * MILLION;
 /// A member logs this text and the milliseconds after any action of 300 ms or more.
 const STOOD_STILL: &str = "stood still for ";
-const PILING_UP: Duration = Duration::from_secs(300);
+const COPIED_WITHIN: Duration = Duration::from_secs(300);
 /// The memory limit of each member.
 const MEMORY_MIB: u64 = 256;
 /// How long latencies are measured in each phase.
@@ -167,7 +167,7 @@ pub async fn little_memory(run: &mut Run) -> Result<()> {
         member.start()?;
         run.fully_recovered().await?;
     }
-    run.workload.pile_up(MANY, PILING_UP).await?;
+    run.workload.pile_up(MANY).await?;
     let client = Client::connect(&run.cluster.endpoints(), 0).await?;
     let held = client.hold(BACKLOG, u16::MAX).await?;
     tokio::time::sleep(Duration::from_secs(10)).await;
@@ -186,14 +186,14 @@ pub async fn little_memory(run: &mut Run) -> Result<()> {
 /// Checkpoints and copies of a long queue must not keep its members from serving other queues. The queue is filled, and
 /// then copied to a member that has lost its disk.
 pub async fn long_queue(run: &mut Run) -> Result<()> {
-    run.workload.pile_up(LONG, PILING_UP).await?;
+    run.workload.pile_up(LONG).await?;
     let leader = run.cluster.leader_of(BACKLOG).await?;
     let blank = (leader + 1) % run.cluster.members.len();
     run.cluster.members[blank].kill().await?;
     run.cluster.members[blank].volume.replace_with_blank().await?;
     let watch = run.workload.watch(&run.cluster, &[blank]);
     run.cluster.members[blank].start()?;
-    eventually("every replica of the long queue in sync", PILING_UP, || async {
+    eventually("every replica of the long queue in sync", COPIED_WITHIN, || async {
         let group = run.cluster.raft_group_of(BACKLOG).await?;
         anyhow::ensure!(group["inSyncReplicas"] == run.cluster.members.len(), "it is {group}");
         Ok(())
@@ -218,7 +218,7 @@ pub async fn restart_with_backlog(run: &mut Run, default: u64) -> Result<()> {
     let messages = run.messages(default);
     let within = SERVING_WITHIN * if messages > SERVING_SOON { 2 } else { 1 };
     let began = Instant::now();
-    run.workload.pile_up(messages, PILING_UP * u32::try_from(messages.div_ceil(LONG))?).await?;
+    run.workload.pile_up(messages).await?;
     let commit = run.cluster.raft_group_of(BACKLOG).await?["commit"].as_u64().context("a commit index")?;
     run.note(format!(
         "{messages} messages queued within {} s, {:.1} in an entry",
