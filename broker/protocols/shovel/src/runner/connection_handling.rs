@@ -7,7 +7,7 @@ use holdfast_amqp_codec::Method;
 
 use super::connection_state::{CALLS, Caller, MESSAGES};
 use super::graceful_shutdown::Goal;
-use super::{Runner, error_messages};
+use super::{Action, Runner, error_messages};
 use crate::client::{Failure, Incoming};
 use crate::link_behavior::{Peer, Refusal};
 use crate::status::{Problem, Side};
@@ -18,8 +18,6 @@ const MAX_UNWRITTEN_BYTES: u64 = 32 << 20;
 /// How a connection has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Loss {
-    /// The driver has closed it.
-    Gone,
     /// The broker is silent, stops, or has closed it: the next attempt may well succeed.
     Broken,
     /// The broker has said no.
@@ -46,7 +44,7 @@ impl Runner {
     fn incoming(&mut self, side: Side, incoming: Incoming) -> Result<(), Failure> {
         match (side, incoming) {
             (_, Incoming::Open) => self.opened(side),
-            (_, Incoming::Closed) if self.is_closing() => self.disconnect(side, false),
+            (_, Incoming::Closed) if self.is_closing() => self.disconnect(side),
             (_, Incoming::Closed) => return Err(Failure::Unexpected("connection.close-ok")),
             (_, Incoming::Method { channel, method: Method::ChannelClose { reply_code, reply_text, .. } }) => {
                 let text = self.end(side).client().map(|client| client.text_of(&reply_text)).unwrap_or_default();
@@ -182,13 +180,24 @@ impl Runner {
         self.lose(side, problem, loss);
     }
 
+    /// The driver no longer has the connection, so the queued actions for it are dropped. The runner may already have
+    /// disconnected too, if the broker's last frame arrived just before.
+    pub(super) fn closed(&mut self, side: Side, problem: Problem) {
+        let cause = format!("{}: {}", self.end(side).name(), problem.cause);
+        self.lose(side, Problem { cause, ..problem }, Loss::Broken);
+        self.actions.retain(|action| match action {
+            Action::Send { side: of, .. } | Action::Pause { side: of, .. } | Action::Close { side: of } => *of != side,
+            Action::Connect { .. } | Action::Log { .. } | Action::Finished | Action::Stopped => true,
+        });
+    }
+
     /// Ends a connection that has failed, and sets the next attempt.
     pub(super) fn lose(&mut self, side: Side, problem: Problem, loss: Loss) {
         if self.end(side).is_unconnected() {
             return;
         }
         let worked_since_us = self.end(side).session.works_since_us;
-        self.disconnect(side, loss == Loss::Gone);
+        self.disconnect(side);
         if self.ending.is_some() {
             return;
         }
@@ -202,8 +211,8 @@ impl Runner {
         }
     }
 
-    pub(super) fn disconnect(&mut self, side: Side, is_gone: bool) {
-        self.ends[side as usize].disconnect(self.now_us, is_gone, &mut self.actions);
+    pub(super) fn disconnect(&mut self, side: Side) {
+        self.ends[side as usize].disconnect(self.now_us, &mut self.actions);
         match side {
             Side::Source => self.source_lost(),
             Side::Destination => self.destination_lost(),

@@ -257,13 +257,9 @@ impl Endpoint {
         since_us.map(|since_us| since_us.saturating_add(self.timeout_us()))
     }
 
-    /// Forgets the connection. Actions for it that the driver has not taken yet are void if it `is_gone`.
-    pub(super) fn disconnect(&mut self, now_us: u64, is_gone: bool, actions: &mut VecDeque<Action>) {
-        if is_gone {
-            actions.retain(
-                |it| !matches!(it, Action::Send { side, .. } | Action::Pause { side, .. } if *side == self.side),
-            );
-        } else if !self.is_unconnected() {
+    /// Asks the driver to close the connection, and forgets it.
+    pub(super) fn disconnect(&mut self, now_us: u64, actions: &mut VecDeque<Action>) {
+        if !self.is_unconnected() {
             self.flush(now_us, actions);
             actions.push_back(Action::Close { side: self.side });
         }

@@ -132,7 +132,7 @@ impl Runner {
                 // What the shovel has got beyond its count goes back only with the connection.
                 LengthUncertainty::Proven => {
                     self.end(Side::Source).close();
-                    self.disconnect(Side::Source, false);
+                    self.disconnect(Side::Source);
                     self.end(Side::Source).connection = Connection::None { until_us: now_us + COUNT_US };
                 }
             }

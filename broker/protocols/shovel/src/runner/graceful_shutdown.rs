@@ -91,7 +91,7 @@ impl Runner {
         let Some(mut farewell) = self.ending else { return };
         for side in SIDES {
             if !self.end(side).is_open() && !self.end(side).is_unconnected() {
-                self.disconnect(side, false);
+                self.disconnect(side);
             }
         }
         if farewell.stage == Stage::Drains && (self.is_drained() || farewell.until_us <= self.now_us) {
@@ -102,7 +102,7 @@ impl Runner {
         }
         let is_closed = self.ends.iter().all(|end| end.is_unconnected());
         if farewell.stage == Stage::Closes && (is_closed || farewell.until_us <= self.now_us) {
-            SIDES.into_iter().for_each(|side| self.disconnect(side, false));
+            SIDES.into_iter().for_each(|side| self.disconnect(side));
             farewell.stage = Stage::Over;
             self.warn_of_lost_messages();
             self.actions.extend((farewell.goal == Goal::Finish).then_some(Action::Finished));

@@ -26,7 +26,6 @@ mod source;
 
 use std::collections::VecDeque;
 
-use self::connection_handling::Loss;
 use self::connection_state::{Connection, Endpoint};
 use self::delete_after::Quota;
 use self::destination::Destination;
@@ -133,10 +132,7 @@ impl Runner {
                     self.destination_written();
                 }
             }
-            Event::Closed { side, problem } => {
-                let cause = format!("{}: {}", self.end(side).name(), problem.cause);
-                self.lose(side, Problem { cause, ..problem }, Loss::Gone);
-            }
+            Event::Closed { side, problem } => self.closed(side, problem),
             Event::Local(local) => {
                 self.route.local(local);
                 self.route_changed();

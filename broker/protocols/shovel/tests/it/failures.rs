@@ -348,6 +348,40 @@ fn a_stop_takes_a_few_seconds_at_most() {
     assert_eq!((&world.ends[..], world.source.bodies("a")), (&[Action::Stopped][..], numbers(0..3)));
 }
 
+/// In one of these steps the runner has read `connection.close-ok`, and has not been polled yet.
+#[test]
+fn a_shovel_finishes_if_a_connection_breaks_at_any_step() {
+    for side in [Side::Source, Side::Destination] {
+        for steps in 0..40 {
+            let mut world = World::new(json!({ "src-delete-after": "queue-length" }));
+            world.source.fill("a", 0..3);
+            (0..steps).for_each(|_| _ = world.step());
+            world.cut(side);
+            world.pass(30_000);
+            let arrived = BTreeSet::from_iter(world.destination.bodies("b"));
+            assert_eq!(arrived, BTreeSet::from_iter(numbers(0..3)), "{side:?} after {steps} steps");
+            assert_eq!(world.ends, [Action::Finished], "{side:?} after {steps} steps");
+        }
+    }
+}
+
+#[test]
+fn a_broker_that_closes_and_hangs_up_gets_no_reply() {
+    for side in [Side::Source, Side::Destination] {
+        let mut world = World::new(json!({}));
+        world.pass(0);
+        let close = Method::ConnectionClose { reply_code: 320, reply_text: short("bye"), class_id: 0, method_id: 0 };
+        world.broker(side).say(0, close);
+        world.step();
+        world.cut(side);
+        world.pass(0);
+        world.shows(State::Down, &["bye"]);
+        world.source.fill("a", 0..3);
+        world.pass(30_000);
+        assert_eq!(world.destination.bodies("b"), numbers(0..3), "{side:?}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
