@@ -275,7 +275,8 @@ impl Backup {
         let text = format!("the barrier '{}' has no place in {groups}: {why}", own.id);
         cx.event(Severity::Warning, text.clone());
         if tried >= ATTEMPTS {
-            let hint = "see GET /v1/groups; with allowPartial the backup goes on without groups that have no quorum";
+            let hint = "see GET /v1/groups: if these groups have a quorum, retry when the members are less busy; \
+                        if not, allowPartial leaves them out of the backup";
             return self.fail_barrier(refused(AdminErrorKind::Unavailable, text, hint), cluster, cx);
         }
         broadcast(&end, cluster.replicas.metadata(), &mut cluster.network, cx);
