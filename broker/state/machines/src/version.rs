@@ -162,7 +162,7 @@ impl MachineVersion {
     /// A lost retained message that is appended replaces its topic's present one.
     pub const LOST_RETAINED: MachineVersion = MachineVersion(11);
     /// The newest version that this build supports.
-    pub const NEWEST: MachineVersion = MachineVersion(12);
+    pub const NEWEST: MachineVersion = MachineVersion(13);
 }
 
 /// The version of a new group, unless the cluster has an older one.
