@@ -47,6 +47,7 @@ fn names(world: &World) -> Vec<String> {
 }
 
 fn end_backups(world: &World, phase: &str) {
+    let cluster = world.api.get(CLUSTER).unwrap_or_default();
     for path in world.api.below(BACKUPS) {
         let at = world.now().to_string();
         world.api.change(&path, |backup| {
@@ -56,6 +57,9 @@ fn end_backups(world: &World, phase: &str) {
                 backup["status"] = json!({ "phase": phase, "completedAt": completed, "conditions": [{
                     "type": "Ready", "status": "False", "reason": "x", "message": "the disk is on fire", "lastTransitionTime": at,
                 }]});
+                if let Some(id) = cluster["status"]["clusterID"].as_str() {
+                    backup["status"]["cluster"] = json!({ "clusterID": id, "members": 3, "storageSize": "1Gi" });
+                }
             }
         });
     }
@@ -95,6 +99,36 @@ async fn retention_by_count_keeps_exactly_three_backups() {
     assert_eq!(first["metadata"]["labels"]["holdfast.dev/backup-schedule"], "nightly");
     assert!(first["metadata"]["ownerReferences"].is_null(), "backups outlive their schedule");
     assert_outlives_argo_cd(&first);
+}
+
+#[tokio::test]
+async fn retention_keeps_all_backups_of_an_earlier_cluster() {
+    for retention in [json!({ "count": 3 }), json!({ "days": 3 }), json!({ "daily": 3 })] {
+        let world = world(json!({ "retention": retention, "failedHistoryLimit": 0 })).await;
+        let manifest = world.api.get(CLUSTER).expect("the cluster");
+        let bootstrap = |id: &str| world.api.change(CLUSTER, |it| it["status"] = json!({ "clusterID": id }));
+        bootstrap("earlier");
+        days(&world, 4, "Completed").await;
+        let earlier = names(&world);
+        assert_eq!(earlier.len(), 3, "{retention}");
+
+        world.api.remove(CLUSTER);
+        world.api.change(&format!("{BACKUPS}{}", earlier[1]), |backup| {
+            backup["status"]["verification"] = json!({ "result": "Damaged", "cluster": "v", "startedAt": "" });
+        });
+        days(&world, 5, "Completed").await;
+        assert_eq!(names(&world), earlier, "while it is gone: {retention}");
+        world.api.put(CLUSTER, manifest);
+        days(&world, 1, "Failed").await;
+        assert_eq!(names(&world), earlier, "before the new one has an id: {retention}");
+
+        bootstrap("new");
+        days(&world, 5, "Completed").await;
+        let all = names(&world);
+        assert_eq!((&all[..3], all.len()), (&earlier[..], 6), "{retention}");
+        let ready = &status(&world).conditions[0].message;
+        assert!(ready.ends_with("retention skips 3 backups of an earlier cluster"), "{ready}");
+    }
 }
 
 #[tokio::test]

@@ -73,8 +73,8 @@ pub struct MessageQueueBackupScheduleSpec {
     #[serde(default)]
     pub concurrency_policy: ConcurrencyPolicy,
 
-    /// Which completed backups are kept: all that at least one of these rules keeps, and always the newest of each
-    /// cluster. A cluster that was lost and created again under the same name counts as another cluster. Default: all.
+    /// Which completed backups are kept: all that at least one of these rules keeps, and always the newest.
+    /// Backups of an earlier cluster with the same name are never deleted. Default: all.
     /// A backup of method Archive is released in the bucket first, so it stays while its cluster cannot do that.
     #[serde(default)]
     pub retention: RetentionSpec,

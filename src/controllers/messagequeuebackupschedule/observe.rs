@@ -24,6 +24,8 @@ const PROTECTION_ANNOTATION: &str = "holdfast.dev/deletion-protection";
 #[derive(Clone, Debug, Default)]
 pub struct ObservedSchedule {
     pub has_cluster: bool,
+    /// Empty while the cluster is gone or has no id yet. A cluster that is created again has another id.
+    pub cluster_id: String,
     pub is_hibernated: bool,
     /// Says so if the cluster is a standby, for example.
     pub stands_aside: Option<Blocker>,
@@ -92,6 +94,13 @@ impl From<RestoreSource> for SourceInUse {
     }
 }
 
+impl ObservedSchedule {
+    /// Does the backup have data of a cluster that is gone? No later backup replaces it, so it is never pruned.
+    pub fn is_of_earlier_cluster(&self, backup: &BackupFacts) -> bool {
+        backup.has_something && backup.cluster_id != self.cluster_id
+    }
+}
+
 impl BackupFacts {
     /// Was the backup verified, and is it still complete?
     pub fn is_verified_and_intact(&self) -> bool {
@@ -154,6 +163,7 @@ pub async fn observe(
     let leader = writer.and_then(|writer| Some(writer.leader.ok()?.endpoint));
     Ok(Some(ObservedSchedule {
         has_cluster,
+        cluster_id: cluster.and_then(|cluster| cluster.status.as_ref()?.cluster_id.clone()).unwrap_or_default(),
         is_hibernated,
         stands_aside: cluster.and_then(not_primary),
         leader,

@@ -2,10 +2,7 @@
 //!
 //! These are steps 2 and 3 of a reconcile. They do no I/O.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -203,14 +200,13 @@ fn surplus(
     now: Timestamp,
 ) -> Vec<(String, DeletionCause)> {
     let good = observed.backups.iter().filter(|b| b.phase == BackupPhase::Completed && !is_bad(schedule, b));
-    let good: Vec<&BackupFacts> = good.collect();
+    let good: Vec<&BackupFacts> = good.filter(|backup| !observed.is_of_earlier_cluster(backup)).collect();
     let candidates = good.iter().copied();
     let candidates: Vec<Candidate<'_>> = candidates
         .filter_map(|b| {
             Some(Candidate {
                 name: &b.name,
                 at: b.completed?,
-                cluster_id: &b.cluster_id,
                 left_out: &b.left_out,
                 is_proven: b.is_verified_and_intact(),
             })
@@ -240,10 +236,11 @@ fn old_failures(
     observed: &ObservedSchedule,
     good: &[&BackupFacts],
 ) -> Vec<(String, DeletionCause)> {
-    let mut newest_first: Vec<_> = observed.backups.iter().filter(|backup| is_bad(schedule, backup)).collect();
+    let bad = observed.backups.iter().filter(|backup| is_bad(schedule, backup));
+    let mut newest_first: Vec<_> = bad.filter(|backup| !observed.is_of_earlier_cluster(backup)).collect();
     newest_first.sort_by_key(|backup| (std::cmp::Reverse(backup.created), backup.name.as_str()));
     // The newest damaged backup of a cluster without a good one may be the last copy of its data, so it is kept.
-    let mut clusters: BTreeSet<&str> = good.iter().map(|backup| backup.cluster_id.as_str()).collect();
+    let mut has_copy = !good.is_empty();
     let kept = schedule.spec.failed_history_limit.max(0) as usize;
     let mut old = Vec::new();
     let is_released = |backup: &mut &BackupFacts| {
@@ -252,7 +249,8 @@ fn old_failures(
     };
     old.extend(newest_first.extract_if(.., is_released).map(|backup| (backup.name.clone(), DeletionCause::Released)));
     for (rank, backup) in newest_first.into_iter().enumerate() {
-        let is_last_copy = backup.has_something && clusters.insert(&backup.cluster_id);
+        let is_last_copy = backup.has_something && !has_copy;
+        has_copy |= is_last_copy;
         if !is_last_copy && rank >= kept && !is_in_use(backup) {
             old.push((backup.name.clone(), DeletionCause::Failed));
         }

@@ -2,7 +2,7 @@
 //!
 //! The functions are pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use jiff::{Timestamp, civil::Date};
 
@@ -13,14 +13,12 @@ pub struct Candidate<'a> {
     pub name: &'a str,
     /// When the backup was completed.
     pub at: Timestamp,
-    /// A cluster that was created again under the same name has another id.
-    pub cluster_id: &'a str,
     /// Queues that are not in the backup.
     pub left_out: &'a LeftOut,
     pub is_proven: bool,
 }
 
-/// Names of the completed backups that may be deleted. `day` gives the day of a time in the schedule's zone.
+/// Names of one cluster's completed backups that may be deleted. `day` gives the day of a time in the schedule's zone.
 ///
 /// Whatever the rules say, `irreplaceable` backups are kept. So the last backups remain even if the schedule has made
 /// none for a long time.
@@ -60,27 +58,26 @@ pub fn surplus<'a>(
     newest_first.iter().map(|backup| backup.name).filter(|name| !kept.contains(name)).collect()
 }
 
-/// For each cluster: the newest backup, the newest one with all queues, and each with a queue that all newer ones lack.
+/// The newest backup, the newest one with all queues, and each with a queue that all newer ones lack.
 fn irreplaceable<'a, 'b: 'a>(newest_first: impl Iterator<Item = &'a Candidate<'b>>) -> Vec<&'b str> {
-    // By cluster id, the queues that all backups so far lack. Backups that do not name all their missing queues are
-    // ignored, because any queue may be missing. None if there are only such backups.
-    let mut lacking: BTreeMap<&str, Option<BTreeSet<&str>>> = BTreeMap::new();
-    let mut whole = BTreeSet::new();
+    // The queues that all backups so far lack. Backups that do not name all their missing queues are ignored, because
+    // any queue may be missing. None if there are only such backups.
+    let mut lacking: Option<BTreeSet<&str>> = None;
+    let mut has_whole = false;
     let mut kept = Vec::new();
     for backup in newest_first {
-        let is_newest_whole = backup.left_out.is_empty() && whole.insert(backup.cluster_id);
+        let is_newest_whole = backup.left_out.is_empty() && !has_whole;
+        has_whole |= is_newest_whole;
         let own = (backup.left_out.unnamed() == 0)
             .then(|| backup.left_out.queues.iter().map(String::as_str).collect::<BTreeSet<_>>());
-        let before = lacking.get(backup.cluster_id);
-        let after = match (before, own) {
-            (Some(Some(before)), Some(own)) => Some(before & &own),
-            (Some(before), None) => before.clone(),
-            (_, own) => own,
+        let still_lacking = match (&lacking, own) {
+            (Some(before), Some(own)) => Some(before & &own),
+            (before, own) => own.or_else(|| before.clone()),
         };
-        if is_newest_whole || before != Some(&after) {
+        if kept.is_empty() || is_newest_whole || still_lacking != lacking {
             kept.push(backup.name);
         }
-        lacking.insert(backup.cluster_id, after);
+        lacking = still_lacking;
     }
     kept
 }
@@ -102,7 +99,7 @@ mod tests {
     }
 
     fn plain(left_out: &LeftOut) -> Candidate<'_> {
-        Candidate { name: "", at: Timestamp::UNIX_EPOCH, cluster_id: "c", left_out, is_proven: false }
+        Candidate { name: "", at: Timestamp::UNIX_EPOCH, left_out, is_proven: false }
     }
 
     fn kept(rules: RetentionSpec, backups: &[(String, Timestamp)], zone: &TimeZone) -> Vec<String> {
@@ -138,42 +135,6 @@ mod tests {
         let old: Vec<(String, Timestamp)> = daily(60).split_off(50);
         let rules = RetentionSpec { days: Some(7), ..RetentionSpec::default() };
         assert_eq!(kept(rules, &old, &TimeZone::UTC), ["050"]);
-    }
-
-    #[test]
-    fn the_newest_backup_of_a_lost_cluster_is_kept() {
-        let backups = daily(60);
-        let cluster_id = |age: usize| if age < 40 { "new-and-empty" } else { "lost" };
-        let whole = LeftOut::default();
-        let candidates: Vec<Candidate<'_>> = (0..)
-            .zip(&backups)
-            .map(|(age, (name, at))| Candidate { name, at: *at, cluster_id: cluster_id(age), ..plain(&whole) })
-            .collect();
-        let rules = RetentionSpec { count: Some(2), ..RetentionSpec::default() };
-        let now = "2026-11-23T12:00:00Z".parse().expect("a time");
-        let gone = surplus(&rules, &candidates, |at| at.to_zoned(TimeZone::UTC).date(), now);
-        let kept: Vec<&str> = candidates.iter().map(|one| one.name).filter(|name| !gone.contains(name)).collect();
-        assert_eq!(kept, ["000", "001", "040"]);
-    }
-
-    #[test]
-    fn the_last_verified_backup_of_a_lost_cluster_is_kept() {
-        let (backups, whole) = (daily(9), LeftOut::default());
-        let cluster_id = |age: usize| if age < 4 { "new" } else { "lost" };
-        let is_proven = |age: usize| matches!(age, 1 | 2 | 6 | 7);
-        let candidates = backups.iter().enumerate().map(|(age, (name, at))| Candidate {
-            name,
-            at: *at,
-            cluster_id: cluster_id(age),
-            is_proven: is_proven(age),
-            ..plain(&whole)
-        });
-        let candidates: Vec<Candidate<'_>> = candidates.collect();
-        let rules = RetentionSpec { count: Some(1), ..RetentionSpec::default() };
-        let now = "2026-11-23T12:00:00Z".parse().expect("a time");
-        let gone = surplus(&rules, &candidates, |at| at.to_zoned(TimeZone::UTC).date(), now);
-        let kept: Vec<&str> = candidates.iter().map(|one| one.name).filter(|name| !gone.contains(name)).collect();
-        assert_eq!(kept, ["000", "001", "004", "006"]);
     }
 
     #[test]

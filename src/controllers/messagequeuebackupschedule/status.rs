@@ -90,6 +90,11 @@ pub fn next(
     if let Some(unreleased) = &plan.unreleased {
         ready.message = format!("{}; {unreleased}", ready.message);
     }
+    let earlier = observed.backups.iter().filter(|backup| observed.is_of_earlier_cluster(backup)).count();
+    if earlier > 0 {
+        ready.message =
+            format!("{}; retention skips {} of an earlier cluster", ready.message, counted(earlier, "backup"));
+    }
     if schedule.is_idle() && !MessageQueueBackupSchedule::IDLE_REASONS.contains(&ready.reason) {
         status.resumed_at = Some(now.to_string());
     }

@@ -70,11 +70,9 @@ async fn retention_releases_a_backup_in_the_store_before_it_deletes_the_object()
 #[tokio::test]
 async fn a_backup_stays_while_its_cluster_cannot_release_it() {
     type Change = fn(&World);
-    let table: [(Change, &str); 5] = [
-        (|world| world.api.remove(CLUSTER), "there is no MessageQueueCluster"),
+    let table: [(Change, &str); 3] = [
         (|world| world.set_spec("hibernate", json!(true)), "hibernated"),
         (|world| stand_aside(world, "Superseded"), "superseded"),
-        (|world| world.api.change(CLUSTER, |it| it["status"]["clusterID"] = json!("new")), "created again"),
         (
             |world| {
                 world.set_spec("archive", json!({ "store": store("s3://new") }));
@@ -94,6 +92,16 @@ async fn a_backup_stays_while_its_cluster_cannot_release_it() {
         let said = message.split_once(&format!("retention cannot release {}", names(&world)[0]));
         assert!(said.is_some_and(|(_, said)| said.contains(why)), "{message}");
     }
+}
+
+#[tokio::test]
+async fn the_backups_of_an_earlier_cluster_are_not_released() {
+    let world = one_too_many().await;
+    world.api.change(CLUSTER, |it| it["status"]["clusterID"] = json!("new"));
+    pass(&world).await;
+    world.api.remove(CLUSTER);
+    pass(&world).await;
+    assert_eq!((names(&world).len(), in_store(&world).len()), (2, 2));
 }
 
 #[tokio::test]
