@@ -308,9 +308,9 @@ pub enum Reason {
     SnapshotsCutting,
     /// All snapshots are taken, but some are not ready to use yet.
     SnapshotsFinishing,
-    /// The storage reports an error of a snapshot, but may still complete it; the message is the driver's.
+    /// A snapshot has an error, but may still be completed; the message names the cause.
     SnapshotTroubled,
-    /// The storage could not make a snapshot; the message is the driver's.
+    /// A snapshot could not be taken; the message names the cause.
     SnapshotFailed,
     /// The VolumeSnapshot CRDs are not installed.
     SnapshotsNotInstalled,

@@ -172,7 +172,8 @@ pub struct VolumeSnapshotSpec {
     #[serde(default)]
     pub hold_until: HoldUntil,
 
-    /// Seconds for which the storage may report errors or timeouts without taking a snapshot, before the attempt fails.
+    /// Seconds before the attempt fails while a snapshot is not taken because of storage errors, a quota, or a
+    /// snapshot-controller that is down.
     /// Default: 300. The deadline still applies, and a nearly full disk still ends the attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 86400))]
@@ -452,10 +453,10 @@ pub struct SnapshotStatus {
     /// The minimum size of a volume that is restored from the snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_size: Option<String>,
-    /// The storage's error message.
+    /// The storage's error message, or why the request has not reached the storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// Since when the storage has reported errors, RFC 3339.
+    /// Since when the snapshot has had errors, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_since: Option<String>,
 }

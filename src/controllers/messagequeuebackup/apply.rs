@@ -3,7 +3,10 @@
 //!
 //! This is step 5 of a reconcile pass.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -16,6 +19,7 @@ use super::{
     backup_to_archive, build,
     observe::{BackedUpFacts, BrokerFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep, HOLD},
+    snapshot_errors,
 };
 use crate::{
     api::v1alpha1::{
@@ -44,7 +48,10 @@ pub enum Found {
     /// The barrier, and the snapshots to take.
     Barrier(Box<Barrier>, Vec<SnapshotStatus>),
     /// Every snapshotted member still holds its files.
-    Held,
+    Held {
+        /// By name, why snapshots could not be created.
+        rejected: BTreeMap<String, String>,
+    },
     /// A snapshotted member does not answer.
     Silent,
     /// Every snapshotted member still held its files after the storage had taken the last snapshot.
@@ -175,6 +182,7 @@ async fn cut(
     let Some(cluster) = &observed.cluster else { return Ok(Found::Nothing) };
     spare_others(ctx, backup, cluster).await;
     let api = snapshots(ctx, backup);
+    let mut rejected = BTreeMap::new();
     for snapshot in create {
         let name = &snapshot.name;
         let doing = || format!("cannot make VolumeSnapshot {name}");
@@ -193,10 +201,13 @@ async fn cut(
                     return Ok(failed(Reason::SnapshotFailed, message));
                 }
             }
+            Err(error @ kube::Error::Api(_)) => {
+                rejected.insert(name.clone(), snapshot_errors::rejected(&error));
+            }
             made => drop(made.doing(doing)?),
         }
     }
-    Ok(Found::Held)
+    Ok(Found::Held { rejected })
 }
 
 /// Gives the snapshots their final owner. This happens before the backup is reported complete, because users may then

@@ -24,6 +24,7 @@ pub mod observe;
 pub mod plan;
 pub mod skip_if_recreated;
 pub mod snapshot_classes;
+mod snapshot_errors;
 mod status;
 pub mod unpin_deleted_backups;
 pub mod verification;

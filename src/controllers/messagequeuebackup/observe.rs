@@ -11,7 +11,10 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 
-use super::snapshot_classes::Classes;
+use super::{
+    snapshot_classes::Classes,
+    snapshot_errors::{NO_CONTROLLER, lacks_controller},
+};
 use crate::{
     api::v1alpha1::{
         BACKUP_UID_LABEL, BackupMethod, BackupPhase, MessageQueueBackup, MessageQueueCluster, Names, SnapshotStatus,
@@ -133,7 +136,7 @@ pub async fn observe(
         let writer = Some(ArchiveWriter::of(&backup.spec.cluster.name, cluster.as_ref(), &answers));
         return Ok(Some(ObservedBackup { cluster: facts, goes_first, writer, ..ObservedBackup::default() }));
     }
-    let found = snapshots(ctx, backup, &namespace).await?;
+    let found = snapshots(ctx, backup, &namespace, now).await?;
     let not_installed = found.is_none();
     let snapshots = found.unwrap_or_default();
     let status = backup.status_or_default();
@@ -203,6 +206,7 @@ async fn snapshots(
     ctx: &Context,
     backup: &MessageQueueBackup,
     namespace: &str,
+    now: Timestamp,
 ) -> Result<Option<BTreeMap<String, SnapshotFacts>>, Error> {
     let api = Api::<DynamicObject>::namespaced_with(ctx.client.clone(), namespace, &volume_snapshots());
     let own = ListParams::default().labels(&format!("{BACKUP_UID_LABEL}={}", backup.uid().unwrap_or_default()));
@@ -211,7 +215,7 @@ async fn snapshots(
         other => other.doing(|| format!("cannot list the snapshots of backup {}", backup.name_any()))?,
     };
     let mut snapshots: BTreeMap<String, SnapshotFacts> =
-        found.iter().map(|snapshot| (snapshot.name_any(), facts(snapshot))).collect();
+        found.iter().map(|snapshot| (snapshot.name_any(), facts(snapshot, now))).collect();
     let phase = backup.status_or_default().phase;
     if matches!(phase, BackupPhase::Cutting | BackupPhase::Finishing) {
         for snapshot in &found {
@@ -250,14 +254,15 @@ fn heard_early(facts: &mut SnapshotFacts, content: &DynamicObject, phase: Backup
     facts.ready_to_use = phase == BackupPhase::Cutting && status["readyToUse"] == true;
 }
 
-fn facts(snapshot: &DynamicObject) -> SnapshotFacts {
+fn facts(snapshot: &DynamicObject, now: Timestamp) -> SnapshotFacts {
     let status = &snapshot.data["status"];
     let text = |value: &serde_json::Value| value.as_str().map(str::to_owned);
     SnapshotFacts {
         creation_time: text(&status["creationTime"]),
         ready_to_use: status["readyToUse"].as_bool().unwrap_or(false),
         restore_size: text(&status["restoreSize"]),
-        error: text(&status["error"]["message"]),
+        error: text(&status["error"]["message"])
+            .or_else(|| lacks_controller(snapshot, now).then(|| NO_CONTROLLER.into())),
         error_at: text(&status["error"]["time"]).and_then(|at| at.parse().ok()),
         going: snapshot.metadata.deletion_timestamp.is_some(),
     }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::{
     backup_to_archive,
     observe::{BackedUpFacts, ObservedBackup, SnapshotFacts},
+    snapshot_errors::is_of_storage,
 };
 use crate::{
     api::v1alpha1::{BackupPhase, HoldUntil, MessageQueueBackup, MessageQueueBackupStatus, Reason, SnapshotStatus},
@@ -213,6 +214,7 @@ fn too_late(backup: &MessageQueueBackup, status: &MessageQueueBackupStatus) -> B
 
 pub fn state_of(snapshot: &SnapshotStatus) -> String {
     let so_far = match (&snapshot.error, &snapshot.creation_time) {
+        (Some(error), _) if !is_of_storage(error) => error.clone(),
         (Some(error), None) => format!("the storage says: {error}"),
         (Some(error), Some(at)) => format!("cut at {at}, but not ready to use yet; the storage says: {error}"),
         (None, None) => "the storage has not cut it yet; see the logs of the CSI driver and of csi-snapshotter".into(),
@@ -254,10 +256,11 @@ fn cutting(
     if create.is_empty() && status.snapshots.iter().all(|s| found(s).is_some_and(is_cut)) {
         return (BackupStep::Prove, Duration::ZERO);
     }
-    (BackupStep::Cut { create }, HOLDING)
+    let was_rejected = create.iter().any(|snapshot| snapshot.error.is_some());
+    (BackupStep::Cut { create }, if was_rejected { SOON } else { HOLDING })
 }
 
-/// Has the storage reported errors for `timeout` without taking the snapshot? Once the snapshot is taken, errors
+/// Has the snapshot had errors for `timeout` without being taken? Once the snapshot is taken, errors
 /// do not count: the csi-snapshotter clears them only when the snapshot is ready to use.
 fn cannot_be_cut(snapshot: &SnapshotStatus, timeout: Duration, now: Timestamp) -> bool {
     let is_cut = snapshot.creation_time.is_some() || snapshot.ready_to_use;

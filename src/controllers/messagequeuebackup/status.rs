@@ -2,6 +2,8 @@
 //!
 //! This is step 6 of a reconcile pass.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use kube::{Resource, runtime::events::EventType};
 
@@ -10,6 +12,7 @@ use super::{
     backup_to_archive,
     observe::{BackedUpFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep},
+    snapshot_errors::is_of_storage,
 };
 use crate::{
     api::v1alpha1::{
@@ -93,7 +96,10 @@ pub fn next(
             record_silence(&mut status, None);
         }
         (_, Found::Silent) => record_silence(&mut status, Some(now)),
-        (_, Found::Held) => record_silence(&mut status, None),
+        (_, Found::Held { rejected }) => {
+            record_silence(&mut status, None);
+            record_rejections(&mut status.snapshots, rejected, now);
+        }
         (BackupStep::Release, Found::Released) => {
             if let Some(barrier) = &mut status.barrier {
                 barrier.released_at = Some(now.to_string());
@@ -190,13 +196,23 @@ fn record_silence(status: &mut MessageQueueBackupStatus, now: Option<Timestamp>)
     barrier.silent_since = now.map(|now| since.unwrap_or_else(|| now.to_string()));
 }
 
+fn record_rejections(snapshots: &mut [SnapshotStatus], rejected: &BTreeMap<String, String>, now: Timestamp) {
+    for snapshot in snapshots {
+        if let Some(error) = rejected.get(&snapshot.name) {
+            snapshot.error = Some(error.clone());
+            snapshot.error_since.get_or_insert_with(|| now.to_string());
+        }
+    }
+}
+
 fn record_failure(status: &mut MessageQueueBackupStatus, step: &BackupStep, now: Timestamp) {
     let BackupStep::Abandon { why, again } = step else { return };
     let tried = status.attempt.max(1);
     status.failures.insert(0, format!("try {tried} at {now}: {}: {}", why.reason, why.message));
     status.phase = if again.is_some() { BackupPhase::Pending } else { BackupPhase::Failed };
     status.retry_at = again.map(|at| at.to_string());
-    for snapshot in status.snapshots.iter().filter(|it| it.error.is_some() && it.creation_time.is_none()) {
+    let uncut = status.snapshots.iter().filter(|it| it.creation_time.is_none());
+    for snapshot in uncut.filter(|it| it.error.as_deref().is_some_and(is_of_storage)) {
         status.failed_members.retain(|member| *member != snapshot.member);
         status.failed_members.insert(0, snapshot.member.clone());
     }

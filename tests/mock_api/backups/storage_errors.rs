@@ -110,3 +110,58 @@ async fn a_longer_error_timeout_lasts_unless_the_hold_ends() {
         assert!(status(&world).failures[0].contains(reason), "{:?}", status(&world).failures);
     }
 }
+
+/// The condition names the cause at once. The attempt ends after the default error timeout, and blames no volume.
+async fn assert_times_out_with(world: &World, cause: &str) {
+    step(world).await;
+    world.seconds.fetch_add(290, Ordering::Relaxed);
+    step(world).await;
+    let waiting = status(world);
+    assert!(waiting.phase == BackupPhase::Cutting && waiting.conditions[0].message.contains(cause), "{waiting:#?}");
+    until(world, BackupPhase::Pending).await;
+    let failed = status(world);
+    let why = &failed.failures[0];
+    assert!(why.contains(cause) && why.contains("errorTimeoutSeconds") && !why.contains("storage"), "{why}");
+    assert_eq!((snapshots(world).len(), world.brokers.holds().len(), failed.failed_members.len()), (0, 0, 0));
+}
+
+async fn with_quota(rejections: u32) -> World {
+    let world = world().await;
+    world.api.refuse(Method::POST, "/volumesnapshots", 403, "exceeded quota: snapshots", rejections);
+    create(&world, "first", json!({}));
+    until(&world, BackupPhase::Cutting).await;
+    world
+}
+
+#[tokio::test]
+async fn a_quota_on_snapshots_is_named_and_ends_the_attempt() {
+    assert_times_out_with(&with_quota(u32::MAX).await, "exceeded quota: snapshots").await;
+}
+
+#[tokio::test]
+async fn an_attempt_goes_on_once_its_quota_is_raised() {
+    let world = with_quota(3).await;
+    for _ in 0..3 {
+        step(&world).await;
+    }
+    world.seconds.fetch_add(600, Ordering::Relaxed);
+    step(&world).await;
+    storage_cuts(&world, true);
+    until(&world, BackupPhase::Completed).await;
+    assert_eq!(status(&world).attempt, 1);
+}
+
+#[tokio::test]
+async fn a_snapshot_controller_that_is_down_is_named_and_ends_the_attempt() {
+    let world = cutting().await;
+    let (paths, now) = (world.api.below(SNAPSHOTS), json!(world.now().to_string()));
+    for path in &paths {
+        world.api.change(path, |snapshot| snapshot["metadata"]["creationTimestamp"] = now.clone());
+    }
+    // The controller has passed this one on to a slow driver.
+    world.api.change(&paths[0], |snapshot| snapshot["status"] = json!({ "readyToUse": false }));
+    step(&world).await;
+    assert!(status(&world).snapshots.iter().all(|it| it.error.is_none()), "the controller gets some seconds");
+    world.seconds.fetch_add(10, Ordering::Relaxed);
+    assert_times_out_with(&world, "of demo-1-0: the snapshot-controller has not processed it").await;
+}
