@@ -54,11 +54,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
                 continue;
             }
         }
-        if found.iter().any(|it| it.content.data["spec"]["deletionPolicy"] != "Retain") {
-            warn(&format!(
-                "the snapshots of '{name}' have deletionPolicy Delete here: deleting them or their namespace still removes them from the storage"
-            ));
-        }
+        warnings(&backup, &found).iter().for_each(|warning| warn(warning));
         if backup.archived().is_some() {
             note(&format!("To restore '{name}', also create the Secrets or the claim that its status.archive names."));
         }
@@ -70,6 +66,19 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     }
     let form = if output == Output::Text { Output::Yaml } else { output };
     form.print(&json!({ "apiVersion": "v1", "kind": "List", "items": items }), "").map(|()| exit)
+}
+
+fn warnings(backup: &MessageQueueBackup, found: &[Bound]) -> Vec<String> {
+    let (name, mut warnings) = (backup.name_any(), Vec::new());
+    if let Some(verification) = backup.status_or_default().failed_verification() {
+        warnings.push(format!("the backup '{name}' is exported, but {}", verification.describe_failure()));
+    }
+    if found.iter().any(|it| it.content.data["spec"]["deletionPolicy"] != "Retain") {
+        warnings.push(format!(
+            "the snapshots of '{name}' have deletionPolicy Delete here: deleting them or their namespace still removes them from the storage"
+        ));
+    }
+    warnings
 }
 
 async fn chosen(connection: &Connection, names: &[String]) -> Result<Vec<MessageQueueBackup>> {
@@ -190,6 +199,16 @@ mod tests {
         let copy: MessageQueueBackup = serde_json::from_value(copy.clone()).expect("a backup");
         let outcome = Outcome::<MessageQueueBackupStatus>::of(&copy).expect("an annotation").expect("an outcome");
         assert_eq!((outcome.uid.as_str(), outcome.result.snapshots.len()), ("u", 1));
+    }
+
+    #[test]
+    fn an_export_warns_of_a_failed_verification() {
+        for (result, warns) in [("Damaged", true), ("Failed", true), ("Verified", false), ("Running", false)] {
+            let mut backup = backup("Completed", json!([]));
+            let found = json!({ "result": result, "cluster": "v", "startedAt": "", "endedAt": "", "message": "why" });
+            backup.status.get_or_insert_default().verification = serde_json::from_value(found).expect("a status");
+            assert_eq!(warnings(&backup, &[]).concat().ends_with(": why"), warns, "{result}");
+        }
     }
 
     /// An export names the originals. `create` cannot change them, and `-n` rejects a file for another namespace.

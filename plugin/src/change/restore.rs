@@ -117,6 +117,9 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         "that backup has failed; choose a completed one of `kubectl get mqb -n {}`",
         connection.namespace
     );
+    if let Some(verification) = backup.as_ref().and_then(|backup| backup.status.as_ref()?.failed_verification()) {
+        warn(&format!("that backup is complete, but {}", verification.describe_failure()));
+    }
     let Some(new_name) = &arguments.new_cluster else {
         let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
         warn_of_class(&arguments, backup.as_ref(), &cluster);

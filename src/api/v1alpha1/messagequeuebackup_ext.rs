@@ -12,7 +12,7 @@ use kube::ResourceExt;
 
 use super::{
     APP_NAME, ArchivedBackup, BackupPhase, LeftOut, MANAGER, MessageQueueBackup, MessageQueueBackupStatus,
-    MessageQueueBackupTemplate, Names, VerificationResult,
+    MessageQueueBackupTemplate, Names, VerificationResult, VerificationStatus,
 };
 
 /// On a backup: the schedule that created it.
@@ -69,6 +69,28 @@ impl BackupIntegrity {
             Self::Nothing(gone) => {
                 Some(format!("VolumeSnapshot {} was deleted, and nothing is left of the backup", gone.join(" and ")))
             }
+        }
+    }
+}
+
+impl MessageQueueBackupStatus {
+    /// The verification, if it was tried and did not succeed. That of a copy may be `Failed` without having run.
+    pub fn failed_verification(&self) -> Option<&VerificationStatus> {
+        self.verification.as_ref().filter(|verification| match verification.result {
+            VerificationResult::Damaged => true,
+            VerificationResult::Failed => verification.ended_at.is_some(),
+            VerificationResult::Running | VerificationResult::Verified => false,
+        })
+    }
+}
+
+impl VerificationStatus {
+    /// What a [failed verification](MessageQueueBackupStatus::failed_verification) says of its backup.
+    pub fn describe_failure(&self) -> String {
+        let found = self.message.as_deref().unwrap_or("see its status");
+        match self.result {
+            VerificationResult::Damaged => format!("its verification found damage: {found}"),
+            _ => format!("its verification failed, so it may not restore: {found}"),
         }
     }
 }

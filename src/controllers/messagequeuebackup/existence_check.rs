@@ -21,7 +21,7 @@ use crate::{
         conditions::{ConditionState, ConditionStatus, merged},
         status::{publish_event, write_status},
     },
-    resources::volume_snapshot_checks::gone,
+    resources::{backup_restore_rerun_guard::ended, volume_snapshot_checks::gone},
 };
 
 /// Time between two checks of a complete backup. Its schedule also checks the snapshots before it deletes any backup.
@@ -63,8 +63,9 @@ fn next(backup: &MessageQueueBackup, integrity: &BackupIntegrity, now: Timestamp
     let Some(message) = integrity.loss() else {
         // Nothing is missing. If snapshots were missing at an earlier check, somebody has created them again.
         let is_noted = status.conditions.iter().any(|c| c.reason == Reason::SnapshotMissing.to_string());
-        if is_noted {
-            let verdicts = vec![(ConditionType::Ready, completed(&status))];
+        // Earlier releases left a backup Ready after a failed verification.
+        if is_noted || status.failed_verification().is_some() {
+            let verdicts = ended(completed(&status));
             status.conditions = merged(&status.conditions, verdicts, backup.metadata.generation, now);
         }
         return status;

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     api::v1alpha1::{
         BackedUpCluster, BackupPhase, BackupTotals, BarrierStatus, ConditionType, LeftOut, MessageQueueBackup,
-        MessageQueueBackupStatus, Reason, SnapshotStatus,
+        MessageQueueBackupStatus, Reason, SnapshotStatus, VerificationResult,
     },
     broker_admin::Barrier,
     formats::pluralize::counted,
@@ -220,7 +220,15 @@ fn record_failure(status: &mut MessageQueueBackupStatus, step: &BackupStep, now:
     status.snapshots.clear();
 }
 
+/// The condition Ready of a completed backup whose data exists.
 pub fn completed(status: &MessageQueueBackupStatus) -> ConditionState {
+    if let Some(verification) = status.failed_verification() {
+        let reason = match verification.result {
+            VerificationResult::Damaged => Reason::BackupDamaged,
+            _ => Reason::VerificationFailed,
+        };
+        return ConditionState::new(ConditionStatus::False, reason, verification.describe_failure());
+    }
     let message = match status.copy_of.as_ref().and(status.completed_at.as_ref()) {
         Some(at) => of_copy(&format!("it refers to the backup that was completed at {at}: {}", contents(status))),
         None => contents(status),

@@ -13,6 +13,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
+use super::status::completed;
 use crate::{
     api::v1alpha1::{
         BackedUpCluster, BackupTotals, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupStatus,
@@ -21,10 +22,12 @@ use crate::{
     formats::quantity::quantity_bytes,
     pods::{inherit_mesh_and_identity, pod_template::merge::merge},
     reconciler::{
-        Context, DEFAULT_CONTROLLER_NAME, Error, ErrorContext, elapsed,
+        Context, DEFAULT_CONTROLLER_NAME, Error, ErrorContext,
+        conditions::merged,
+        elapsed,
         status::{publish_event, write_status},
     },
-    resources::{jobs::observe::BLANK, volume_snapshot_checks::existing_class},
+    resources::{backup_restore_rerun_guard::ended, jobs::observe::BLANK, volume_snapshot_checks::existing_class},
 };
 
 /// Time between two checks of the verifying cluster.
@@ -86,8 +89,9 @@ pub async fn advance(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp)
             let message = status.message.clone().unwrap_or_default();
             let before = backup.status_or_default();
             let totals = found.as_ref().and_then(counted).filter(|_| reason == Reason::Verified).or(before.totals);
-            write_status(ctx, backup, &MessageQueueBackupStatus { verification: Some(status), totals, ..before })
-                .await?;
+            let mut after = MessageQueueBackupStatus { verification: Some(status), totals, ..before };
+            after.conditions = merged(&after.conditions, ended(completed(&after)), backup.metadata.generation, now);
+            write_status(ctx, backup, &after).await?;
             publish_event(ctx, &backup.object_ref(&()), type_, reason, &message).await;
         }
         VerificationStep::Remove => {

@@ -37,6 +37,7 @@ async fn a_verification_fails_if_its_cluster_is_refused_until_the_deadline() {
     assert_eq!(verification().result, VerificationResult::Failed);
     assert!(verification().message.is_some_and(|message| message.contains("exceeded quota")));
     let done = status(&world);
+    assert_eq!((done.conditions[0].status.as_str(), reason(&world).as_str()), ("False", "VerificationFailed"));
     step(&world).await;
     assert_eq!(status(&world), done);
 }
@@ -130,4 +131,21 @@ async fn a_verification_cluster_is_not_protected_and_its_blank_volume_is_no_dama
     world.api.change(&path, |cluster| cluster["status"] = json!(blocked));
     step(&world).await;
     assert_eq!(status(&world).verification.map(|it| it.result), Some(VerificationResult::Failed));
+}
+
+#[tokio::test]
+async fn a_damaged_backup_that_an_earlier_release_left_ready_is_corrected() {
+    let world = cutting().await;
+    storage_cuts(&world, true);
+    until(&world, BackupPhase::Completed).await;
+    let found = json!({ "result": "Damaged", "cluster": "v", "startedAt": "", "message": "segment 7 is changed" });
+    world.api.change(BACKUP, |backup| backup["status"]["verification"] = found);
+    step(&world).await;
+    let damaged = status(&world);
+    let ready = &damaged.conditions[0];
+    assert_eq!((ready.status.as_str(), ready.reason.as_str()), ("False", "BackupDamaged"));
+    assert!(ready.message.ends_with("segment 7 is changed"), "{ready:?}");
+    assert_eq!(damaged.phase, BackupPhase::Completed, "its intact queues can still be restored");
+    step(&world).await;
+    assert_eq!(status(&world), damaged);
 }
