@@ -4,7 +4,7 @@ use std::{fmt::Debug, time::Duration};
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use holdfast::{
-    api::v1alpha1::{MessageQueueCluster, Names},
+    api::v1alpha1::{MessageQueueCluster, Names, VERIFICATION_LABEL},
     kube_clients::Clients,
 };
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -79,14 +79,7 @@ impl Connection {
         if let Some(name) = name {
             return self.get(name).await;
         }
-        let (mut all, namespace) = (self.list::<MessageQueueCluster>(&ListParams::default()).await?, &self.namespace);
-        if all.len() > 1 {
-            let names: Vec<String> = all.iter().map(ResourceExt::name_any).collect();
-            bail!("the namespace '{namespace}' has several clusters; name one of them: {}", names.join(", "));
-        }
-        all.pop().with_context(|| {
-            format!("there is no MessageQueueCluster in the namespace '{namespace}'; `kubectl get mqc -A` lists all")
-        })
+        only_cluster(self.list(&ListParams::default()).await?, &self.namespace)
     }
 
     /// The pods of a cluster's members.
@@ -100,6 +93,18 @@ impl Connection {
         let text = |key| Ok::<_, anyhow::Error>(String::from_utf8_lossy(entry(&secret, key)?).into_owned());
         Ok(holdfast_admin::Credentials { name: text("username")?, password: text("password")? })
     }
+}
+
+/// The temporary clusters that verify backups do not count.
+fn only_cluster(mut all: Vec<MessageQueueCluster>, namespace: &str) -> Result<MessageQueueCluster> {
+    all.retain(|cluster| !cluster.labels().contains_key(VERIFICATION_LABEL));
+    if all.len() > 1 {
+        let names: Vec<String> = all.iter().map(ResourceExt::name_any).collect();
+        bail!("the namespace '{namespace}' has several clusters; name one of them: {}", names.join(", "));
+    }
+    all.pop().with_context(|| {
+        format!("there is no MessageQueueCluster in the namespace '{namespace}'; `kubectl get mqc -A` lists all")
+    })
 }
 
 /// One entry of a Secret.
@@ -157,3 +162,22 @@ impl std::fmt::Display for Refusal {
 }
 
 impl std::error::Error for Refusal {}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_cluster_that_verifies_a_backup_is_never_the_default() {
+        let named = |name| json!({ "metadata": { "name": name }, "spec": {} });
+        let mut temporary = named("verify-1");
+        temporary["metadata"]["labels"] = json!({ VERIFICATION_LABEL: "nightly" });
+        let chosen = |all| only_cluster(serde_json::from_value(all).expect("clusters"), "shop");
+        assert_eq!(chosen(json!([named("orders"), temporary])).expect("a cluster").name_any(), "orders");
+        assert!(chosen(json!([temporary])).is_err());
+        let several = chosen(json!([named("a"), named("b"), temporary])).expect_err("two clusters");
+        assert!(several.to_string().ends_with("name one of them: a, b"), "{several}");
+    }
+}
