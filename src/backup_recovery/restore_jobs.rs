@@ -27,6 +27,7 @@ use crate::{
         pod_template::{DATA_PATH, TLS_PATH, broker_container, merge::merge, security_context},
     },
     resources::{
+        jobs::{CONTAINER, INIT_CONTAINER},
         rendered_object::Object,
         volume_snapshot_checks::{Source, SourceSnapshot},
     },
@@ -34,7 +35,6 @@ use crate::{
 
 pub mod archive;
 
-const CONTAINER: &str = "loader";
 /// Finished and failed Jobs are deleted after this time. If a Job is still needed, it is created again.
 const KEPT_SECONDS: u32 = 120;
 /// Restarts of a Job's pod before the Job fails.
@@ -138,7 +138,7 @@ fn pod(cluster: &ValidatedCluster, broker_job: &BrokerJob<'_>, extra: PodParts) 
         enable_service_links: Some(false),
         security_context: Some(security_context(template.pod_ids)),
         image_pull_secrets: (!template.image_pull_secrets.is_empty()).then(|| template.image_pull_secrets.clone()),
-        init_containers: broker_job.first.as_ref().map(|args| vec![program(cluster, "verifier", args, &parts)]),
+        init_containers: broker_job.first.as_ref().map(|args| vec![program(cluster, INIT_CONTAINER, args, &parts)]),
         containers: vec![program(cluster, CONTAINER, &broker_job.args, &parts)],
         volumes: Some(parts.volumes),
         ..Default::default()

@@ -7,6 +7,11 @@ use crate::reconciler::{Context, Error, ErrorContext};
 
 pub mod observe;
 
+/// The container that does a Job's work.
+pub const CONTAINER: &str = "loader";
+/// The init container that some Jobs have. Any other container was injected, for example by a service mesh.
+pub const INIT_CONTAINER: &str = "verifier";
+
 /// Deletes Jobs with their pods. A missing Job is no error.
 pub(crate) async fn delete_jobs(
     ctx: &Context,

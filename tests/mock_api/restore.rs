@@ -160,6 +160,27 @@ async fn a_new_cluster_is_restored_once_from_its_backup() {
 }
 
 #[tokio::test]
+async fn a_loader_that_a_sidecar_keeps_running_is_deleted_after_the_restore() {
+    let world = begun(from_backup()).await;
+    backup(&world, "Completed");
+    snapshot(&world, "nightly-1-0", "b-1", true);
+    snapshot(&world, "nightly-1-2", "b-1", true);
+    pass(&world).await;
+    let jobs = world.api.below(JOBS);
+    let loader = json!({ "name": "loader", "state": { "terminated": { "exitCode": 0 } } });
+    for job in &jobs {
+        pod_of(&world, job, json!({ "containerStatuses": [loader] }));
+    }
+    let pod = format!("{PODS}{}-x", jobs[0].rsplit('/').next().expect("a name"));
+    world.api.change(&pod, |pod| pod["spec"]["containers"] = json!([{ "name": "loader" }, { "name": "proxy" }]));
+    pass(&world).await;
+    assert_eq!(world.api.below(JOBS), jobs);
+    world.brokers.set_restore(progress(RestoreState::Complete, 90));
+    world.settle().await;
+    assert_eq!(world.api.below(JOBS), jobs[1..], "the other one expires");
+}
+
+#[tokio::test]
 async fn a_cluster_bootstrapped_empty_never_reports_a_restore() {
     let world = World::new(json!({}));
     world.settle().await;

@@ -113,6 +113,9 @@ pub async fn apply(
         let written = objects::write(ctx, mqc, observed, &children, &mut outcome).await?;
         outcome.applied = written.failed_claims.is_empty() && written.failed_secrets.is_empty();
         outcome.check(prune::delete(ctx, mqc, validation.cluster.as_ref(), observed).await);
+        if matches!(plan.guard, BootstrapGuard::Bootstrapped { .. }) {
+            outcome.check(Box::pin(prune::delete_loaders_with_sidecars(ctx, mqc)).await);
+        }
         let marked = restart_annotation_baseline::mark(ctx, &mqc.names(), observed, &outcome.written_members).await;
         outcome.check(marked);
         let connection =

@@ -8,15 +8,21 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use kube::{
-    Api,
+    Api, ResourceExt,
     api::{ApiResource, DeleteParams, DynamicObject, Preconditions},
 };
 
-use super::{observe::ObservedCluster, validate::ValidatedCluster};
+use super::{
+    observe::{ObservedCluster, restore},
+    validate::ValidatedCluster,
+};
 use crate::{
-    api::v1alpha1::{MANAGER, MessageQueueCluster, OPTIONAL_ANNOTATION},
+    api::v1alpha1::{MANAGER, MessageQueueCluster, OPTIONAL_ANNOTATION, object_labels},
     reconciler::{Context, Error, ErrorContext, applied_cache::key},
-    resources::ownership::{Ownership, controller_of, ownership_of},
+    resources::{
+        jobs::{delete_jobs, observe::loaders},
+        ownership::{Ownership, controller_of, ownership_of},
+    },
 };
 
 /// Objects of others with the same names stay, such as a disruption budget that the user has written instead.
@@ -31,6 +37,19 @@ pub async fn delete(
         result = result.and(delete_own(ctx, mqc, &resource, &name).await);
     }
     result
+}
+
+/// For a bootstrapped cluster: if its restore from snapshots has just ended, deletes the Jobs that would never expire.
+/// Each of them holds a volume.
+pub async fn delete_loaders_with_sidecars(ctx: &Context, mqc: &MessageQueueCluster) -> Result<(), Error> {
+    let restore = mqc.status.as_ref().and_then(|status| status.restore.as_ref());
+    if restore.is_none_or(|restore| restore.completed_at.is_some() || restore.archive.is_some()) {
+        return Ok(());
+    }
+    let (namespace, labels) = (mqc.namespace_or_default(), object_labels(&mqc.name_any(), restore::COMPONENT));
+    let mut jobs = loaders(ctx, &namespace, &labels, (ctx.clock)()).await?.jobs;
+    jobs.retain(|_, job| job.has_sidecar);
+    delete_jobs(ctx, &namespace, jobs.keys()).await
 }
 
 fn unwanted(

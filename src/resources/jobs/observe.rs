@@ -12,13 +12,17 @@ use k8s_openapi::api::{
 };
 use kube::{Api, ResourceExt, api::ListParams};
 
+use super::{CONTAINER, INIT_CONTAINER};
 use crate::reconciler::{Context, Error, ErrorContext, elapsed};
 
 /// A Job that sends the contents of one snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoaderFacts {
+    /// Has the Job's program ended with 0? A sidecar may keep the Job itself from completing.
     pub succeeded: bool,
     pub failed: bool,
+    /// Does the pod have a sidecar that is not native? Then the Job neither ends nor expires.
+    pub has_sidecar: bool,
     /// Has the Job's program ever run? Then the Job has its volume.
     pub began: bool,
     /// Why the Job's pod does not run.
@@ -113,19 +117,20 @@ pub async fn loaders(
         let mut damage = own().find_map(|pod| last_error_line(pod, |code| code == DATA_ERROR));
         let blank = damage.take_if(|said| lacks_manifest(said)).map(|_| blank(storage_class.as_deref()));
         let no_volume = blank.clone().or_else(|| own().find_map(|pod| no_volume(pod, now)));
+        let succeeded = has("Complete") || own().any(|pod| success(pod).is_some());
+        let no_pod = || {
+            let created = job.metadata.creation_timestamp.as_ref()?.0;
+            let is_refused = own().next().is_none() && elapsed(created, now) >= POD_TIMEOUT;
+            is_refused
+                .then(|| format!("it has no pod; this says why: kubectl describe job {name} --namespace {namespace}"))
+        };
+        let problem = blank.clone().or_else(|| own().find_map(pod_problem)).or_else(|| no_volume.clone());
         LoaderFacts {
-            succeeded: has("Complete"),
-            failed: has("Failed"),
+            succeeded,
+            failed: has("Failed") && !succeeded,
+            has_sidecar: own().any(has_sidecar),
             began: own().flat_map(containers).any(has_run),
-            problem: blank.clone().or_else(|| own().find_map(pod_problem)).or_else(|| no_volume.clone()).or_else(
-                || {
-                    let created = job.metadata.creation_timestamp.as_ref()?.0;
-                    let is_refused = own().next().is_none() && elapsed(created, now) >= POD_TIMEOUT;
-                    is_refused.then(|| {
-                        format!("it has no pod; this says why: kubectl describe job {name} --namespace {namespace}")
-                    })
-                },
-            ),
+            problem: problem.or_else(no_pod).filter(|_| !succeeded),
             evicted: own().find_map(eviction),
             no_volume,
             damage,
@@ -133,7 +138,7 @@ pub async fn loaders(
             storage_class,
             advice: own().find_map(advice),
             refusal: own().find_map(|pod| last_error_line(pod, |code| matches!(code, CONFIG_ERROR | USAGE_ERROR))),
-            result: own().find_map(result),
+            result: own().find_map(|pod| success(pod)?.message.clone()),
         }
     };
     let there = jobs.iter().filter(|job| job.metadata.deletion_timestamp.is_none());
@@ -152,9 +157,13 @@ fn has_run(container: &ContainerStatus) -> bool {
     states.into_iter().flatten().any(|state| state.running.is_some() || state.terminated.is_some())
 }
 
-fn result(pod: &Pod) -> Option<String> {
-    let ended = containers(pod).filter_map(|container| container.state.as_ref()?.terminated.as_ref());
-    ended.filter(|ended| ended.exit_code == 0).find_map(|ended| ended.message.clone())
+fn success(pod: &Pod) -> Option<&ContainerStateTerminated> {
+    let program = containers(pod).find(|container| container.name == CONTAINER)?;
+    program.state.as_ref()?.terminated.as_ref().filter(|ended| ended.exit_code == 0)
+}
+
+fn has_sidecar(pod: &Pod) -> bool {
+    pod.spec.iter().flat_map(|spec| &spec.containers).any(|container| container.name != CONTAINER)
 }
 
 fn eviction(pod: &Pod) -> Option<String> {
@@ -212,8 +221,13 @@ fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     first.chain(status.and_then(|status| status.container_statuses.as_ref()).into_iter().flatten())
 }
 
+/// The exit codes and messages of injected containers say nothing about a backup.
+fn own_containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    containers(pod).filter(|container| [CONTAINER, INIT_CONTAINER].contains(&container.name.as_str()))
+}
+
 fn ended_with(pod: &Pod, of: impl Fn(i32) -> bool) -> Option<&ContainerStateTerminated> {
-    let states = containers(pod).flat_map(|container| [&container.state, &container.last_state]).flatten();
+    let states = own_containers(pod).flat_map(|container| [&container.state, &container.last_state]).flatten();
     states.filter_map(|state| state.terminated.as_ref()).find(|ended| of(ended.exit_code))
 }
 

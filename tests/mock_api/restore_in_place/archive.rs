@@ -64,6 +64,29 @@ async fn a_repeated_job_reads_the_same_archive_and_its_result_is_recorded() {
 }
 
 #[tokio::test]
+async fn only_the_loader_decides_how_a_job_with_a_sidecar_ends() {
+    let ended = |code: i32, message: &str| json!({ "terminated": { "exitCode": code, "message": message } });
+    for sidecar_before in [json!({}), ended(2, "the proxy has crashed")] {
+        let world = writing().await;
+        begin(&world, json!({ "archive": {} })).await;
+        end_one(&world, 69, "holdfast-broker: object storage does not respond");
+        let pod = format!("{PODS}{}-x", jobs(&world).pop_first().expect("a Job").0);
+        world.api.change(&pod, |pod| {
+            let sidecar = json!({ "name": "istio-proxy", "state": { "running": {} }, "lastState": sidecar_before });
+            pod["status"]["containerStatuses"].as_array_mut().expect("a list").insert(0, sidecar);
+            pod["status"]["initContainerStatuses"] = json!([{ "name": "istio-init", "state": ended(0, "done") }]);
+        });
+        step(&world).await;
+        assert!(ready(&world).1.ends_with("object storage does not respond"), "{:?}", ready(&world));
+
+        world.api.change(&pod, |pod| pod["status"]["containerStatuses"][1]["state"] = ended(0, RESULT));
+        until(&world, RestorePhase::Completed).await;
+        step(&world).await;
+        assert_eq!((status(&world).messages, jobs(&world).len()), (Some(700), 0));
+    }
+}
+
+#[tokio::test]
 async fn the_store_and_the_keys_come_from_the_restore_its_backup_or_its_cluster() {
     let world = writing().await;
     world.set_spec("standby", json!({ "store": store("s3://former"), "encryption": { "secretName": "s3-keys" } }));
