@@ -112,3 +112,20 @@ async fn alternative_names_reach_the_pods_and_a_rule_for_client_ids_needs_certif
     world.run(2).await;
     assert!(world.message(ConditionType::Stalled).contains("listeners.mqtts.clientIdMustMatch is Certificate, but"));
 }
+
+#[tokio::test]
+async fn an_empty_ca_blocks_members_only_where_an_absent_one_would() {
+    let own = json!({ "name": "CA", "valueFrom": { "secretKeyRef": { "name": "tls", "key": "ca.crt" } } });
+    let world = World::new(json!({
+        "listeners": { "clientTLS": { "secretName": "tls" } },
+        "pod": { "spec": { "containers": [{ "name": "broker", "env": [own] }] } },
+    }));
+    put_secret(&world, "tls", "\r\n");
+    world.settle().await;
+    upgrade_brokers(&world);
+    world.set_spec("listeners", json!({ "certificateLogin": { "mode": "Required", "secretName": "tls" } }));
+    world.run(3).await;
+    assert_eq!(variable(&world, "HOLDFAST_CERTIFICATE_LOGIN"), Value::Null);
+    let message = world.message(ConditionType::Stalled);
+    assert!(message.contains("Secret tls (listeners.certificateLogin) has an empty ca.crt"), "{message}");
+}

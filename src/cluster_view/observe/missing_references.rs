@@ -15,6 +15,11 @@ use crate::{
 
 /// This driver creates Secrets only when a pod mounts its volume.
 const SECRETS_STORE: &str = "secrets-store.csi.k8s.io";
+/// Values that this field references may be empty, unlike the certificates and keys of the other fields.
+const POD_FIELD: &str = "pod";
+
+/// The values of a Secret or ConfigMap, by key.
+type Entries = BTreeMap<String, Vec<u8>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -45,15 +50,21 @@ pub(super) async fn missing(ctx: &Context, mqc: &MessageQueueCluster) -> Result<
     let mut needed = references(&mqc.spec);
     needed.retain(|it| !is_own(it));
     for Reference { field, kind, name, keys } in needed {
-        let present: Option<BTreeSet<String>> = match found.remove(&(kind, name)) {
+        let present: Option<Entries> = match found.remove(&(kind, name)) {
             Some(present) => present,
-            None => read_keys(ctx, &names.namespace, kind, name).await?,
+            None => read_entries(ctx, &names.namespace, kind, name).await?,
         };
-        let lacks = present.as_ref().map(|present| keys.iter().find(|key| !present.contains(**key)));
-        missing.extend(match lacks {
-            None => Some(format!("{kind:?} {name} ({field}) does not exist")),
-            Some(key) => key.map(|key| format!("{kind:?} {name} ({field}) has no key {key}")),
-        });
+        let lack = match &present {
+            None => Some("does not exist".to_owned()),
+            Some(entries) => keys.iter().find_map(|key| match entries.get(*key) {
+                None => Some(format!("has no key {key}")),
+                Some(value) if field != POD_FIELD && value.trim_ascii().is_empty() => {
+                    Some(format!("has an empty {key}"))
+                }
+                Some(_) => None,
+            }),
+        };
+        missing.extend(lack.map(|lack| format!("{kind:?} {name} ({field}) {lack}")));
         found.insert((kind, name), present);
     }
     Ok((!missing.is_empty()).then(|| {
@@ -99,20 +110,24 @@ pub(super) async fn read_keys(
     kind: Kind,
     name: &str,
 ) -> Result<Option<BTreeSet<String>>, Error> {
+    Ok(read_entries(ctx, namespace, kind, name).await?.map(|entries| entries.into_keys().collect()))
+}
+
+async fn read_entries(ctx: &Context, namespace: &str, kind: Kind, name: &str) -> Result<Option<Entries>, Error> {
     if !is_name(name) {
         return Ok(None);
     }
     let found = match kind {
         Kind::Secret => {
-            let keys = |secret: Secret| secret.data.unwrap_or_default().into_keys().collect();
-            Api::<Secret>::namespaced(ctx.client.clone(), namespace).get_opt(name).await.map(|it| it.map(keys))
+            let entries = |secret: Secret| secret.data.into_iter().flatten().map(|(key, it)| (key, it.0)).collect();
+            Api::<Secret>::namespaced(ctx.client.clone(), namespace).get_opt(name).await.map(|it| it.map(entries))
         }
         Kind::ConfigMap => {
-            let keys = |map: ConfigMap| {
-                let binary = map.binary_data.unwrap_or_default().into_keys();
-                map.data.unwrap_or_default().into_keys().chain(binary).collect()
+            let entries = |map: ConfigMap| {
+                let binary = map.binary_data.into_iter().flatten().map(|(key, it)| (key, it.0));
+                map.data.into_iter().flatten().map(|(key, it)| (key, it.into_bytes())).chain(binary).collect()
             };
-            Api::<ConfigMap>::namespaced(ctx.client.clone(), namespace).get_opt(name).await.map(|it| it.map(keys))
+            Api::<ConfigMap>::namespaced(ctx.client.clone(), namespace).get_opt(name).await.map(|it| it.map(entries))
         }
     };
     found.doing(|| format!("cannot read {kind:?} {name}"))
@@ -161,7 +176,7 @@ fn of_pod(pod: &Value) -> Vec<Reference<'_>> {
 fn reference(source: &Value, kind: Kind) -> Option<Reference<'_>> {
     let name = source["secretName"].as_str().or(source["name"].as_str()).filter(|_| source["optional"] != true)?;
     let keys = items(&source["items"]).chain([source]).filter_map(|it| it["key"].as_str()).collect();
-    Some(Reference { field: "pod", kind, name, keys })
+    Some(Reference { field: POD_FIELD, kind, name, keys })
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
