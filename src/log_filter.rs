@@ -40,6 +40,9 @@ pub fn from_env() -> EnvFilter {
 }
 
 fn parse(directives: &str) -> Option<EnvFilter> {
+    // `warning` is a cluster's `logLevel`. The library would take it for a module, and log nothing else.
+    let directives = directives.split(',').map(|it| if it.eq_ignore_ascii_case("warning") { "warn" } else { it });
+    let directives = &Vec::from_iter(directives).join(",");
     let suffixes = directives.split(',').filter_map(|directive| directive.trim().strip_prefix(CONTROLLERS));
     let implied = suffixes
         .filter(|suffix| !suffix.starts_with("::"))
@@ -68,6 +71,13 @@ mod tests {
         let filter = parsed("holdfast::pods=warn,holdfast::controllers=debug");
         assert!(filter.contains("holdfast::reconciler=debug") && !filter.contains("holdfast::pods=debug"), "{filter}");
         assert_eq!(parsed("holdfast::controllers::topology=debug"), "holdfast::controllers::topology=debug");
+    }
+
+    #[test]
+    fn the_log_levels_of_a_cluster_work_in_any_letter_case() {
+        for (given, meant) in [("INFO", "info"), ("Debug", "debug"), ("warning", "warn"), ("WARNING", "warn")] {
+            assert_eq!(parse(&format!("{given},kube=warn")).expect("valid").to_string(), format!("kube=warn,{meant}"));
+        }
     }
 
     #[test]

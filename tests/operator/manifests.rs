@@ -65,3 +65,19 @@ fn assert_fit(files: impl Iterator<Item = PathBuf>) {
     }
     assert_eq!(found, Vec::<String>::new());
 }
+
+#[test]
+fn a_log_level_in_capitals_is_accepted_and_means_the_same() {
+    let crds = CrdSet::Required.definitions();
+    let crd = crds.iter().find(|crd| crd.spec.names.kind == "MessageQueueCluster").expect("the CRD");
+    let parsed = |level: &str| crate::golden::cluster(serde_json::json!({ "logLevel": level })).spec.log_level;
+    for version in &crd.spec.versions {
+        let schema = serde_json::to_value(&version.schema).expect("JSON");
+        let field = &schema["openAPIV3Schema"]["properties"]["spec"]["properties"]["logLevel"];
+        let levels = Vec::from_iter(field["enum"].as_array().expect("values").iter().filter_map(Value::as_str));
+        assert!(levels.contains(&"INFO"), "{levels:?}");
+        for level in levels {
+            assert_eq!(parsed(level), parsed(&level.to_lowercase()));
+        }
+    }
+}

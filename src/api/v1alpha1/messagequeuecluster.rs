@@ -250,10 +250,17 @@ pub enum ImagePullPolicy {
 /// The brokers' log level.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
+#[schemars(extend("enum" = [
+    "error", "warning", "info", "debug", "Error", "Warning", "Info", "Debug", "ERROR", "WARNING", "INFO", "DEBUG",
+]))]
 pub enum LogLevel {
+    #[serde(alias = "Error", alias = "ERROR")]
     Error,
+    #[serde(alias = "Warning", alias = "WARNING")]
     Warning,
+    #[serde(alias = "Info", alias = "INFO")]
     Info,
+    #[serde(alias = "Debug", alias = "DEBUG")]
     Debug,
 }
 
