@@ -208,6 +208,68 @@ fn the_secrets_of_links_reach_only_the_broker_beside_a_users_own_template() {
     insta::assert_snapshot!("shovels", serde_saphyr::to_string(&shown).expect("YAML"));
 }
 
+/// The StatefulSet and the configuration of one member. A change to either restarts pods when the operator is upgraded.
+fn golden_member(mut spec: Value) -> String {
+    spec["members"] = json!(1);
+    let all = golden(spec);
+    let is_of_member =
+        |document: &&str| document.lines().any(|it| it == "kind: StatefulSet" || it == "kind: ConfigMap");
+    Vec::from_iter(all.split("---\n").filter(is_of_member)).join("---\n")
+}
+
+#[test]
+fn a_member_with_every_authentication_provider_matches_its_snapshot() {
+    let authentication = json!({
+        "serviceAccounts": { "enabled": true },
+        "scram": { "enabled": true },
+        "issuers": [
+            {
+                "url": "https://id.example.org", "audience": "mq", "caSecretName": "id-ca",
+                "console": { "clientId": "console", "clientSecretName": "id-client" },
+            },
+            { "url": "devices", "audience": "mq", "keysSecretName": "device-keys", "rights": "Stored" },
+        ],
+        "ldap": {
+            "urls": ["ldaps://ldap.example.org"], "caSecretName": "ldap-ca", "bindSecretName": "ldap-reader",
+            "userSearch": { "base": "dc=example", "attribute": "uid" }, "groups": { "cn=shop": ["read:*/*"] },
+        },
+        "http": {
+            "userUrl": "https://auth.example.org/user", "timeoutSeconds": 5, "caSecretName": "http-ca",
+            "clientCertSecretName": "http-client", "basicAuthSecretName": "http-login",
+        },
+    });
+    insta::assert_snapshot!("authentication", golden_member(json!({ "authentication": authentication })));
+}
+
+#[test]
+fn a_member_with_certificate_login_matches_its_snapshot() {
+    let login = json!({ "mode": "Required", "secretName": "logins", "usernameFrom": "DNS" });
+    let listeners = json!({ "clientTLS": { "secretName": "clients" }, "certificateLogin": login });
+    insta::assert_snapshot!("certificate_login", golden_member(json!({ "listeners": listeners })));
+}
+
+#[test]
+fn a_member_with_an_archive_in_a_bucket_matches_its_snapshot() {
+    let archive = json!({
+        "store": {
+            "url": "s3://dr/orders", "region": "eu-north-1", "endpoint": "https://s3.example.org",
+            "secretName": "s3-keys", "caSecretName": "s3-ca",
+        },
+        "encryption": { "secretName": "archive-keys", "activeKey": "k1" },
+        "retentionDays": 14, "intervalSeconds": 5, "maxBacklog": "20%",
+    });
+    insta::assert_snapshot!("archive", golden_member(json!({ "archive": archive })));
+}
+
+#[test]
+fn a_standby_with_workload_identity_and_an_archive_on_a_claim_matches_its_snapshot() {
+    let spec = json!({
+        "standby": { "store": { "url": "s3://dr/orders", "region": "eu-north-1", "credentials": "Ambient" } },
+        "archive": { "store": { "url": "file:///orders", "claimName": "archives" } },
+    });
+    insta::assert_snapshot!("standby", golden_member(spec));
+}
+
 #[test]
 fn each_node_port_belongs_to_its_listener() {
     let node_ports = json!({ "amqp": 1, "amqps": 2, "management": 3, "managementTLS": 4 });
