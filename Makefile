@@ -37,7 +37,7 @@ CACHE := $(or $(HOLDFAST_CACHE),$(HOME)/.cache/holdfast)
 PYTHON := $(CACHE)/python/bin/python
 CLUSTER_TOOL := tests/cluster/cluster
 OTHER := target/previous
-PREVIOUS ?= HEAD^
+PREVIOUS ?= $(shell cat tests/released/LAST)
 SEEDS ?= 200
 RUNS ?= 1
 STRIKES ?= 20
@@ -105,7 +105,8 @@ programs:
 	@test -e $(BIN)/holdfast-broker || echo "Compiling the programs: 5 to 15 minutes on two cores the first time."
 	$(COMPILE) $(PROGRAMS:%=--bin %)
 
-# The binaries of the commit PREVIOUS. It has its own target directory, so that neither build invalidates the other.
+# The binaries of the commit PREVIOUS, by default of the last release. It has its own target directory, so that neither
+# build invalidates the other.
 previous:
 	git worktree remove --force $(OTHER)/source 2>/dev/null || git worktree prune
 	git worktree add --force --detach $(OTHER)/source $(PREVIOUS)

@@ -7,8 +7,6 @@ from collections.abc import Iterator
 
 from stages import CACHE, ROOT, Kind, Stage
 
-# Upgrades start from this commit.
-LAST_RELEASE = "a93be347"
 COMPILE = Stage("cargo build --locked --workspace --bins --tests", Kind.REQUIRED)
 # Ignored tests in Rust that need more than time, by a part of their name.
 SPECIAL_RUST = {
@@ -91,7 +89,7 @@ def sim_all() -> Iterator[Stage]:
 
 def everything() -> Iterator[Stage]:
     yield from ci()
-    yield Stage(f"make previous PREVIOUS={LAST_RELEASE}")
+    yield Stage("make previous")
     for case in listed(r"^\S+", binary("holdfast-e2e"), "list"):
         yield Stage(SPECIAL_E2E.get(case, E2E.format(case)))
     yield Stage("make demo BUILD=try")

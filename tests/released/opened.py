@@ -6,6 +6,7 @@ Each release has a folder here, named after its commit. To add one, use the brok
 3. Run the folder's `read.py` with an unpacked copy, and store its output as expected.json.
 4. Write `manifests.yaml` with what the release added to the kinds.
 5. Record its answers with broker/protocols/admin/tests/released/record.py, and add them to released.rs beside that folder.
+6. Write the commit into the file LAST. Upgrade tests start from it.
 
 Each format of the archive has a folder too. To add one:
 1. Start `holdfast-broker dev --archive archive --keys-path keys`, and run the folder's `fill.py`.
