@@ -313,9 +313,9 @@ class Session:
             channel.lines.append(f"{NOTHING} of {count}")
 
     def patience(self) -> float:
-        """Waits are short after a refusal or a missing answer, since nothing more will probably arrive."""
+        """Waits are short after a missing answer, since the case has failed already."""
         lines = [text for connection in self.connections.values() for channel in connection.channels.values() for text in channel.lines]
-        harmed = any(".close 4" in text or ".close 5" in text or NOTHING in text for text in lines)
+        harmed = any(NOTHING in text for text in lines)
         return PATIENCE if self.hopeful and not harmed else RESIGNED
 
     def until(self, channel: Channel, step: Until) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 import servers
-from judge import FOLLOWED, Judge, recorded
+from judge import FOLLOWED, LIKE_NEWER, Judge, recorded
 from session import Session
 from transcripts import Cleaner, declared, load_cases
 from wire import typed_fields
@@ -37,8 +37,9 @@ def judge() -> Judge:
 @pytest.mark.parametrize("case", CASES)
 def test_as_in_rabbitmq(case: str, cluster: servers.Server, cleaner: Cleaner, judge: Judge) -> None:
     assert case in judge.transcripts[FOLLOWED], "RabbitMQ was never asked: run make compat-rabbitmq"
+    is_compared = case not in judge.listed or judge.listed[case]["kind"] == LIKE_NEWER
     try:
-        lines = Session(cluster.ports(), cluster.management(), hopeful=case not in judge.listed).run(CASES[case])
+        lines = Session(cluster.ports(), cluster.management(), hopeful=is_compared).run(CASES[case])
     finally:
         cleaner.clean(declared(CASES[case]))
     judge.transcripts["holdfast"], judge.wrong = {case: lines}, 0

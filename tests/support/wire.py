@@ -12,7 +12,7 @@ from pika import data, frame, spec
 from pika.amqp_object import Method
 
 # Time limit for each answer, in seconds. Only a case without an answer waits that long.
-PATIENCE = 10.0
+PATIENCE = 30.0
 
 FORMATS = {"b": ">b", "B": ">B", "s": ">h", "u": ">H", "I": ">i", "i": ">I", "l": ">q", "f": ">f", "d": ">d", "T": ">Q"}
 

@@ -161,7 +161,7 @@ class Groups(Case):
         for it in consumers:
             it.commit(asynchronous=False)
         self.assertEqual(self.committed(4), 40)
-        until("the lag", lambda: f"kafka:{self.name}" in str(self.cluster.api("GET", "holdfast", "streams", "/", f"{self.name}#0", "consumers")), 20)
+        until("the lag", lambda: f"kafka:{self.name}" in str(self.cluster.api("GET", "holdfast", "streams", "/", f"{self.name}#0", "consumers")))
         self.assertEqual(len(done(self.admin.describe_consumer_groups([self.name])).members), 2)
         with self.fails("NON_EMPTY_GROUP"):
             done(self.admin.delete_consumer_groups([self.name]))
@@ -178,7 +178,7 @@ class Groups(Case):
 
         self.produce(numbered(10))
         self.consumer().commit(offsets=[TopicPartition(self.name, 0, 3)], asynchronous=False)
-        self.assertEqual(until("the lag", samples, 30), ["7"])
+        self.assertEqual(until("the lag", samples), ["7"])
 
     def test_eager(self) -> None:
         self.share(heartbeat_interval_ms=300)

@@ -224,6 +224,9 @@ class Sessions(Case):
         watcher = self.mqtt(at=2)
         watcher.subscribe("w")
         self.mqtt(will={"topic": "w", "payload": "left"}).leave()
+        self.mqtt(will={"topic": "w", "payload": "at once"}).vanish()
+        self.assertEqual(watcher.bodies(1), ["at once"])
+        began = time.monotonic()
         delayed = {
             "topic": "w",
             "properties": properties("WILLMESSAGE", WillDelayInterval=3),
@@ -232,8 +235,8 @@ class Sessions(Case):
         self.mqtt(
             "c", 1, expiry=99, will=delayed | {"payload": "late", "retain": True}
         ).vanish()
-        self.mqtt(will={"topic": "w", "payload": "at once"}).vanish()
-        self.assertEqual(watcher.bodies(2), ["at once", "late"])
+        self.assertEqual(watcher.bodies(1), ["late"])
+        self.assertGreater(time.monotonic() - began, 2)
         watcher.subscribe("w")
         self.assertTrue(watcher.next().retain)
 

@@ -120,9 +120,9 @@ class Frames(Case):
             )
 
     def test_a_queue_that_is_gone_since_the_last_send_is_declared_again(self) -> None:
-        self.cluster.api("PUT", "policies", self.host, "p", body={"pattern": "q", "definition": {"expires": 300}})
         client = self.stomp()
         client.do("send", "/queue/q", "expires", x_max_length=7)
+        self.cluster.api("PUT", "policies", self.host, "p", body={"pattern": "q", "definition": {"expires": 300}})
         until("the queue to expire", lambda: not self.queues())
         self.cluster.api("DELETE", "policies", self.host, "p")
         client.do("send", "/queue/q", "alone")

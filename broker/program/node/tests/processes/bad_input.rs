@@ -1,7 +1,5 @@
 //! Clients with mistakes get a clear error, and others are not affected.
 
-use std::time::Duration;
-
 use lapin::{Connection, ConnectionProperties};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -85,7 +83,7 @@ async fn mistaken_clients_get_an_error_and_do_not_affect_others() {
     for member in cluster.members() {
         let uri = uri(member.amqp);
         let attempt = Connection::connect(&uri, ConnectionProperties::default());
-        let connection = timeout(Duration::from_secs(20), attempt).await.unwrap().unwrap();
+        let connection = timeout(TIMEOUT, attempt).await.unwrap().unwrap();
         connection.close(200, "done".into()).await.unwrap();
     }
 }

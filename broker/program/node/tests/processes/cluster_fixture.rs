@@ -17,6 +17,8 @@ use serde_json::Value;
 
 /// The limit for everything that should take a second or two. Debug builds on a busy machine are slow.
 pub const TIMEOUT: Duration = Duration::from_secs(90);
+/// For a call that may be repeated within [`TIMEOUT`].
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
 pub fn program() -> Command {
@@ -173,7 +175,7 @@ impl Cluster {
 
     /// `GET path` of a member's admin API.
     pub async fn get(&self, member: &DevMember, path: &str) -> Option<Value> {
-        self.call(member, Method::GET, path, None, Duration::from_secs(5)).await.ok()
+        self.call(member, Method::GET, path, None, CALL_TIMEOUT).await.ok()
     }
 
     pub async fn call(

@@ -3,13 +3,12 @@
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::process::Output;
-use std::time::Duration;
 
 use holdfast_e2e::pika;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster_fixture::{Cluster, DevMember, eventually, program, uri};
+use crate::cluster_fixture::{Cluster, DevMember, TIMEOUT, eventually, program, uri};
 use crate::member_fixture::{Members, QUEUE, copy_dir};
 use crate::prerequisites::{Prerequisite, lacks};
 
@@ -88,8 +87,7 @@ async fn with_waiting_replicas(cluster: &Cluster, members: &[DevMember]) {
     let put = async |replicas: u32| {
         let definition = json!({ "ha-mode": "exactly", "ha-params": replicas, "ha-sync-mode": "manual" });
         let policy = json!({ "pattern": "^late$", "definition": definition });
-        let (path, timeout) = ("/v1/policies/%2F/late", Duration::from_secs(10));
-        cluster.call(&members[0], Method::PUT, path, Some(&policy), timeout).await.unwrap();
+        cluster.call(&members[0], Method::PUT, "/v1/policies/%2F/late", Some(&policy), TIMEOUT).await.unwrap();
     };
     put(1).await;
     pika::publish(&uri(members[0].amqp), "late", 1).await.unwrap();

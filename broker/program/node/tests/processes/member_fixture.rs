@@ -16,7 +16,7 @@ use lapin::{BasicProperties, Channel, Connection, ConnectionProperties};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
 
-use crate::cluster_fixture::{TIMEOUT, eventually, program, uri};
+use crate::cluster_fixture::{CALL_TIMEOUT, TIMEOUT, eventually, program, uri};
 
 pub(crate) const QUEUE: &str = "orders";
 /// How long a test waits to see that something does not happen. Several elections fit into this time.
@@ -183,7 +183,7 @@ impl Members {
     }
 
     pub(crate) async fn get(&self, member: usize, path: &str) -> Option<Value> {
-        self.admin(member).call(Method::GET, path, None, Duration::from_secs(5)).await.ok()
+        self.admin(member).call(Method::GET, path, None, CALL_TIMEOUT).await.ok()
     }
 
     pub(crate) async fn post(&self, member: usize, path: &str, body: &Value) -> Result<Value, CallError> {

@@ -10,7 +10,7 @@ use holdfast_e2e::pika;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster_fixture::{eventually, program};
+use crate::cluster_fixture::{TIMEOUT, eventually, program};
 use crate::new_member_fixture::NewMembers;
 use crate::prerequisites::{Prerequisite, lacks};
 use crate::restore::{CLUSTER, ID, Left, ORDERS, OTHERS, a_segment, backed_up, damage};
@@ -160,9 +160,9 @@ async fn a_member_can_be_bootstrapped_after_an_abandoned_restore() {
     // A restore can only be given up under its own id. Giving it up a second time does no harm.
     let client = new.client(0);
     let give_up = format!("/v1/restore/{ID}");
-    assert!(client.call(Method::DELETE, "/v1/restore/other", None, Duration::from_secs(9)).await.is_err());
+    assert!(client.call(Method::DELETE, "/v1/restore/other", None, TIMEOUT).await.is_err());
     for _ in 0..2 {
-        client.call(Method::DELETE, &give_up, None, Duration::from_secs(9)).await.unwrap();
+        client.call(Method::DELETE, &give_up, None, TIMEOUT).await.unwrap();
     }
     assert_eq!(state(&new, 0).await["state"], "none");
     assert!(!new.members[0].dir.join("restore").exists());
