@@ -322,5 +322,15 @@ class Limits(Case):
         slow.paho.loop_stop()
         for _ in range(400):
             writer.publish("t", bytes(1 << 20))
-        held = self.cluster.api("GET", "queues", self.host, "mqtt-subscription-slowqos1")["message_bytes"]
-        self.assertLess(held, 100 << 20)
+        queue = "queues", self.host, "mqtt-subscription-slowqos1"
+        # The backlog is cut periodically, and does not include the deliveries in flight.
+        until("the oldest to go", lambda: self.cluster.api("GET", *queue)["message_bytes_ready"] <= 8 << 20)
+        self.assertLessEqual(self.cluster.api("GET", *queue)["messages_unacknowledged"], 128)
+
+    def test_a_subscriber_whose_deliveries_in_flight_fill_the_memory_blocks_no_publisher(self) -> None:
+        slow, writer = self.mqtt(), self.mqtt()
+        slow.subscribe("t", 0)
+        slow.paho.loop_stop()
+        for _ in range(60):
+            writer.publish("t", bytes(6 << 20))
+        until("the reason", lambda: "memory for transient queues is full: read faster" in self.cluster.log.read_text())

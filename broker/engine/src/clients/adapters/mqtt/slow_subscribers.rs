@@ -3,9 +3,12 @@
 //! Their queues are in this member's memory, and must block no publisher. The oldest messages are dropped if the client
 //! would get them with QoS 0. Other messages are dropped only when the connection ends.
 
+use std::collections::BTreeMap;
+
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::codec::Message;
-use holdfast_machines::ids::{MessageRef, SessionId};
+use holdfast_machines::ids::{MessageRef, QueueId, SessionId};
+use holdfast_machines::meta::InternalQueue;
 use holdfast_machines::queue::mqtt_state::MqttRequest;
 use holdfast_machines::queue::{QueueCommand, QueueMachine};
 use holdfast_session::Refusal;
@@ -31,7 +34,7 @@ impl MqttSessions {
         cluster: &mut Cluster,
         cx: &Cx,
     ) {
-        let (mut all_bytes, mut largest) = (0, None);
+        let mut backlogs = BTreeMap::new();
         for (queue, mut bytes) in transient.mqtt_backlogs() {
             let Some(owner) = cluster.metadata().and_then(|meta| meta.queue(queue)?.exclusive) else { continue };
             let adapter = connections.connected.get(&ConnId(owner.conn)).and_then(|client| client.session.adapter());
@@ -52,11 +55,34 @@ impl MqttSessions {
                     disconnect(owner, bytes, &format!("maxCleanSessionBytes is {max}"), connections, cx);
                 }
             }
-            // A session that has just ended counts too, so that no other one is closed for the memory that it frees.
+            backlogs.insert(queue, bytes);
+        }
+        if cluster.alarms.transient_full {
+            self.disconnect_largest(transient, &backlogs, connections, cluster, cx);
+        }
+    }
+
+    /// Ends the largest clean session, if clean sessions are why publishers are blocked. `backlogs` has the bytes that
+    /// remain in long queues once their oldest messages are dropped.
+    fn disconnect_largest(
+        &self,
+        transient: &QueueMachine,
+        backlogs: &BTreeMap<QueueId, u64>,
+        connections: &mut Connections,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) {
+        let (mut all_bytes, mut largest) = (0, None);
+        // A session that has just ended counts too, so that no other one is closed for the memory that it frees.
+        for (queue, stats) in transient.queues() {
+            let info = cluster.metadata().and_then(|meta| meta.queue(queue));
+            let session = info.filter(|info| InternalQueue::named(&info.name) == Some(InternalQueue::MqttSession));
+            let Some(owner) = session.and_then(|info| info.exclusive) else { continue };
+            // Only their number limits the deliveries in flight, so large ones can fill the memory by themselves.
+            let bytes = backlogs.get(&queue).unwrap_or(&stats.ready_bytes) + stats.unacked_bytes;
             (all_bytes, largest) = (all_bytes + bytes, largest.max(Some((bytes, owner))));
         }
-        let block_publishers =
-            cluster.alarms.transient_full && all_bytes >= cx.config.budgets.transient_bytes as u64 / 4;
+        let block_publishers = all_bytes >= cx.config.budgets.transient_bytes as u64 / 4;
         if let Some((bytes, owner)) = largest.filter(|(bytes, _)| block_publishers && *bytes > QOS_0_BYTES)
             && self.claims.contains_key(&owner)
         {
