@@ -1723,6 +1723,14 @@ spec:
                 - warning
                 - info
                 - debug
+                - Error
+                - Warning
+                - Info
+                - Debug
+                - ERROR
+                - WARNING
+                - INFO
+                - DEBUG
                 - null
                 nullable: true
                 type: string
@@ -5318,6 +5326,14 @@ spec:
                 - warning
                 - info
                 - debug
+                - Error
+                - Warning
+                - Info
+                - Debug
+                - ERROR
+                - WARNING
+                - INFO
+                - DEBUG
                 - null
                 nullable: true
                 type: string
@@ -7775,7 +7791,8 @@ spec:
                         self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                   errorTimeoutSeconds:
                     description: |-
-                      Seconds for which the storage may report errors or timeouts without taking a snapshot, before the attempt fails.
+                      Seconds before the attempt fails while a snapshot is not taken because of storage errors, a quota, or a
+                      snapshot-controller that is down.
                       Default: 300. The deadline still applies, and a nearly full disk still ends the attempt.
                     format: int32
                     maximum: 86400.0
@@ -8210,11 +8227,11 @@ spec:
                       nullable: true
                       type: string
                     error:
-                      description: The storage's error message.
+                      description: The storage's error message, or why the request has not reached the storage.
                       nullable: true
                       type: string
                     errorSince:
-                      description: Since when the storage has reported errors, RFC 3339.
+                      description: Since when the snapshot has had errors, RFC 3339.
                       nullable: true
                       type: string
                     member:
@@ -8787,7 +8804,8 @@ spec:
                             self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       errorTimeoutSeconds:
                         description: |-
-                          Seconds for which the storage may report errors or timeouts without taking a snapshot, before the attempt fails.
+                          Seconds before the attempt fails while a snapshot is not taken because of storage errors, a quota, or a
+                          snapshot-controller that is down.
                           Default: 300. The deadline still applies, and a nearly full disk still ends the attempt.
                         format: int32
                         maximum: 86400.0
@@ -8879,8 +8897,8 @@ spec:
               retention:
                 default: {}
                 description: |-
-                  Which completed backups are kept: all that at least one of these rules keeps, and always the newest of each
-                  cluster. A cluster that was lost and created again under the same name counts as another cluster. Default: all.
+                  Which completed backups are kept: all that at least one of these rules keeps, and always the newest.
+                  Backups of an earlier cluster with the same name are never deleted. Default: all.
                   A backup of method Archive is released in the bucket first, so it stays while its cluster cannot do that.
                 properties:
                   count:

@@ -681,7 +681,8 @@ spec:
                         self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                   errorTimeoutSeconds:
                     description: |-
-                      Seconds for which the storage may report errors or timeouts without taking a snapshot, before the attempt fails.
+                      Seconds before the attempt fails while a snapshot is not taken because of storage errors, a quota, or a
+                      snapshot-controller that is down.
                       Default: 300. The deadline still applies, and a nearly full disk still ends the attempt.
                     format: int32
                     maximum: 86400.0
@@ -1116,11 +1117,11 @@ spec:
                       nullable: true
                       type: string
                     error:
-                      description: The storage's error message.
+                      description: The storage's error message, or why the request has not reached the storage.
                       nullable: true
                       type: string
                     errorSince:
-                      description: Since when the storage has reported errors, RFC 3339.
+                      description: Since when the snapshot has had errors, RFC 3339.
                       nullable: true
                       type: string
                     member:

@@ -458,7 +458,8 @@ spec:
                             self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       errorTimeoutSeconds:
                         description: |-
-                          Seconds for which the storage may report errors or timeouts without taking a snapshot, before the attempt fails.
+                          Seconds before the attempt fails while a snapshot is not taken because of storage errors, a quota, or a
+                          snapshot-controller that is down.
                           Default: 300. The deadline still applies, and a nearly full disk still ends the attempt.
                         format: int32
                         maximum: 86400.0
@@ -550,8 +551,8 @@ spec:
               retention:
                 default: {}
                 description: |-
-                  Which completed backups are kept: all that at least one of these rules keeps, and always the newest of each
-                  cluster. A cluster that was lost and created again under the same name counts as another cluster. Default: all.
+                  Which completed backups are kept: all that at least one of these rules keeps, and always the newest.
+                  Backups of an earlier cluster with the same name are never deleted. Default: all.
                   A backup of method Archive is released in the bucket first, so it stays while its cluster cannot do that.
                 properties:
                   count:

@@ -1675,6 +1675,14 @@ spec:
                 - warning
                 - info
                 - debug
+                - Error
+                - Warning
+                - Info
+                - Debug
+                - ERROR
+                - WARNING
+                - INFO
+                - DEBUG
                 - null
                 nullable: true
                 type: string
@@ -5270,6 +5278,14 @@ spec:
                 - warning
                 - info
                 - debug
+                - Error
+                - Warning
+                - Info
+                - Debug
+                - ERROR
+                - WARNING
+                - INFO
+                - DEBUG
                 - null
                 nullable: true
                 type: string
