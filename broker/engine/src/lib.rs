@@ -67,7 +67,7 @@ pub use cx::config::{ArchiveSettings, Compression, LiveConfig, MaxBacklog, Membe
 pub use cx::memory_budgets::{Budgets, QueueLimit};
 pub use cx::metrics::{MessageSizeHistogram, Metrics, TrafficSavings};
 pub use holdfast_kafka::topics::{Address, TopicDefaults};
-pub use holdfast_replica::{Encoded, Encoding, ReplayProgress, is_guarded};
+pub use holdfast_replica::{Encoded, Encoding, ReplayProgress, disk_error_of_panic, is_guarded};
 pub use holdfast_session::TaggedPosition;
 pub use holdfast_session::amqp1_preserved_fields::ORIGIN_HEADER;
 pub use io::archive_index_jobs::{PageJob, PageJobResult};

@@ -17,11 +17,8 @@ use crate::workload::{Findings, KEPT, LIVE, Producers, Workload};
 
 /// Time for the cluster to recover after the fault.
 const RECOVERY: Duration = Duration::from_secs(60);
-/// Texts in a member's log that show a defect. A line with `IN_A_REPLICA` shows none if it also contains `UNREADABLE`:
-/// raft-rs panics if a replica's log is unreadable.
-const DEFECT: &str = "panicked at";
-const IN_A_REPLICA: &str = "one replica's code panicked";
-const UNREADABLE: &str = "Damaged";
+/// Texts in a member's log that show a defect.
+const DEFECTS: [&str; 2] = ["panicked at", "one replica's code panicked"];
 
 pub struct Settings {
     pub broker: PathBuf,
@@ -298,9 +295,7 @@ async fn judge(mut run: Run, injected: Result<()>, outcome: &mut Outcome) {
     for member in clusters.iter_mut().flat_map(|cluster| &mut cluster.members) {
         outcome.broken.extend(member.unexpected_ends());
         let log = member.log();
-        let is_defect =
-            |line: &&str| line.contains(DEFECT) || (line.contains(IN_A_REPLICA) && !line.contains(UNREADABLE));
-        let defects = log.lines().filter(is_defect);
+        let defects = log.lines().filter(|line| DEFECTS.iter().any(|text| line.contains(text)));
         outcome.broken.extend(defects.map(|line| format!("{}: {line}", member.name)));
     }
     for cluster in &mut clusters {

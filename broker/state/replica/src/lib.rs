@@ -63,7 +63,7 @@ pub use forced_recovery::forced_takeover::{NextIncarnation, TakeoverError};
 pub use forced_recovery::read_offline_replica::{Loss, RaftGroupCopy, Tail, VoterSets, new_incarnation_ops};
 pub use forced_recovery::unusable_replica_error::CopyError;
 pub use host::Host;
-pub use host::panic_guard::is_guarded;
+pub use host::panic_guard::{disk_error_of_panic, is_guarded};
 pub use host_inputs_and_outputs::{
     CompactedLog, CreateError, EntryId, HostOutput, LogTotals, MembershipChange, PayloadError, PeerStatus, ProposalId,
     ProposeError, RaftGroupSpec, RaftGroupStatus, Role, TransferError, group_key, is_machine_payload,

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::cluster_fixture::{eventually, program};
 use crate::member_fixture::{Members, QUEUE, group_of, numbers};
 
 /// A message whose text is in only one record of the journal.
@@ -94,4 +95,26 @@ async fn a_missing_segment_on_the_last_disk_loses_only_its_messages() {
     assert_eq!(orders["queues"][0]["messages"], left.len(), "as the plan has said");
     members.publish(0, QUEUE, 120..130).await;
     assert_eq!(members.drain(0, QUEUE).await, numbers(120..130));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bit_rot_in_a_replayed_entry_is_blamed_on_the_disk() {
+    let mut members = Members::bootstrap(1).await;
+    members.declare(0, QUEUE, 1).await;
+    members.kill(0);
+    members.shrink_segments(0);
+    members.start(0);
+    members.publish(0, QUEUE, ROTTEN..ROTTEN + 1).await;
+    // These seal the segment, so that only the replay reads the entry.
+    members.publish_wide(0, QUEUE, 0..50, 50_000).await;
+    members.kill(0);
+    spoil(&members.members[0].dir.join("journal"), &ROTTEN.to_string());
+    let (mut command, log) = (program(), tempfile::NamedTempFile::new().unwrap());
+    command.env("RUST_LOG", "info").stderr(log.reopen().unwrap());
+    members.start_by(command, 0);
+    let log = eventually("the damage to be found", || async {
+        std::fs::read_to_string(log.path()).ok().filter(|log| log.contains("quarantined"))
+    })
+    .await;
+    assert!(log.contains("cannot be read from the disk: the record in segment") && !log.contains("panic"), "{log}");
 }

@@ -71,6 +71,9 @@ pub fn log_guarded_panics() {
         if !holdfast_engine::is_guarded() {
             return usual(panic);
         }
+        if let Some(error) = holdfast_engine::disk_error_of_panic() {
+            return tracing::error!("one replica is out of service for now, since its {error}; check the disk");
+        }
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
         let what = panic.payload_as_str().unwrap_or("it did not say why");
         tracing::error!("one replica's code panicked, and the replica is out of service for now: {what} ({place})");

@@ -2,10 +2,10 @@
 //!
 //! raft-rs panics if its state is inconsistent, or if its storage cannot read an entry.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use holdfast_journal::EntryReader;
+use holdfast_journal::{EntryReader, ReadError};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::{Machine, planted_bug};
 use tracing::error;
@@ -19,6 +19,7 @@ use crate::repair::quarantine_too_new_data::QuarantineCause;
 
 thread_local! {
     static GUARDED: Cell<bool> = const { Cell::new(false) };
+    static DISK_ERROR: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Tells whether a panic on this thread would stop only one replica. A panic hook can then report this instead of the
@@ -26,6 +27,19 @@ thread_local! {
 #[must_use]
 pub fn is_guarded() -> bool {
     GUARDED.get()
+}
+
+/// Notes that raft-rs is about to get this error, to which it responds with a panic.
+pub(crate) fn note_disk_error(index: u64, error: &ReadError) {
+    if is_guarded() {
+        DISK_ERROR.set(Some(format!("entry {index} cannot be read from the disk: {error}")));
+    }
+}
+
+/// For a panic hook: the failed read that has caused the panic on this thread. Such a panic is no bug.
+#[must_use]
+pub fn disk_error_of_panic() -> Option<String> {
+    DISK_ERROR.with_borrow(Clone::clone)
 }
 
 /// A panic that was caught.
@@ -40,8 +54,9 @@ pub(crate) fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, Panic> {
     let before = GUARDED.replace(true);
     let outcome = catch_unwind(AssertUnwindSafe(call));
     GUARDED.set(before);
+    let disk_error = DISK_ERROR.take();
     outcome.map_err(|panic| {
-        let text = panic.downcast_ref::<String>().cloned();
+        let text = disk_error.or_else(|| panic.downcast_ref::<String>().cloned());
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
         Panic { message: text.unwrap_or_else(|| "a panic without a message".to_owned()) }
     })

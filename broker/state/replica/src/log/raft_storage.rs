@@ -9,6 +9,7 @@ use raft::eraftpb::{Entry, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 
 use super::GroupLog;
+use crate::host::panic_guard::note_disk_error;
 use crate::wire_messages::entry;
 
 impl<R: EntryReader> GroupLog<R> {
@@ -33,6 +34,7 @@ impl<R: EntryReader> GroupLog<R> {
     fn entry_with(&self, index: u64, read: std::result::Result<Bytes, ReadError>) -> Result<Entry> {
         let payload = read.map_err(|error| {
             self.unreadable.borrow_mut().insert(index);
+            note_disk_error(index, &error);
             Error::Store(StorageError::Other(Box::new(error)))
         })?;
         Ok(entry(index, self.term(index)?, payload))
