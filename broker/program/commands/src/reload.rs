@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_admin::{CallError, Reloaded, calls};
+use holdfast_admin::{CallError, CappedSetting, Reloaded, calls};
 use holdfast_server::config::Config;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
@@ -10,7 +10,7 @@ use crate::pre_stop::local_client;
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Returns whether the whole file is in effect.
+/// Returns false if a change needs a restart.
 pub async fn reload(config: &Config) -> Result<bool, Failure> {
     let name = &config.member.name;
     let failed = |error| match error {
@@ -24,14 +24,18 @@ pub async fn reload(config: &Config) -> Result<bool, Failure> {
             "check that the member runs, and that listeners.admin and tls are as they were at its start",
         ),
     };
-    let Reloaded { applied, restart_required } =
+    let Reloaded { applied, restart_required, capped } =
         local_client(config)?.request(calls::Reload {}, TIMEOUT).await.map_err(failed)?;
-    match applied.is_empty() {
-        true => println!(
+    if !applied.is_empty() {
+        println!("{name}: applied {}", applied.join(", "));
+    } else if capped.is_empty() {
+        println!(
             "{name}: no live setting has changed in the file that the member was started with (environment variables, \
              such as RUST_LOG, override their keys)"
-        ),
-        false => println!("{name}: applied {}", applied.join(", ")),
+        );
+    }
+    for CappedSetting { key, in_effect, reason } in capped {
+        println!("{name}: {key} is capped at {in_effect}, since {reason}");
     }
     if !restart_required.is_empty() {
         println!("{name}: restart the member to apply {}", restart_required.join(", "));

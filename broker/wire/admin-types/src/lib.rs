@@ -37,7 +37,7 @@ pub use disk_capacity::{MemberData, SpaceShortage};
 pub use health::{
     Alarm, CatchingUp, Failover, Health, KnownMember, MemberState, ProviderHealth, RaftGroupCounts, ZoneFault,
 };
-pub use live_settings::{LIVE_SETTINGS_FILE, LiveLimits, LiveSettings, Reloaded, SettingsStatus};
+pub use live_settings::{CappedSetting, LIVE_SETTINGS_FILE, LiveLimits, LiveSettings, Reloaded, SettingsStatus};
 pub use membership::{
     Bootstrap, ExpectedMember, ExpectedMembers, KnownMembers, Move, MoveState, Rebalance, Replication,
 };

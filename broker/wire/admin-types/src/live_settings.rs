@@ -41,10 +41,21 @@ pub struct SettingsStatus {
     pub rejected: Option<String>,
 }
 
-/// `POST /v1/reload`. Both lists have keys of the configuration file, such as `limits.queues`.
+/// `POST /v1/reload`. The lists have keys of the configuration file, such as `limits.queues`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Reloaded {
     pub applied: Vec<String>,
     pub restart_required: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub capped: Vec<CappedSetting>,
+}
+
+/// A changed key for which the member uses a lower value than that in the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct CappedSetting {
+    pub key: String,
+    pub in_effect: u64,
+    pub reason: String,
 }

@@ -68,6 +68,20 @@ async fn a_reload_applies_live_keys_and_closes_no_connection() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reload_says_which_values_are_capped() {
+    let cluster = Cluster::start_with(&["--members", "1"]).await;
+    let member = &cluster.members()[0];
+    let printed = reload(member, |it| it.limits.connections = 1 << 40);
+    assert!(printed.starts_with("0 dev-0: limits.connections is capped at "), "{printed}");
+    let printed =
+        reload(member, |it| (it.limits.memory_high_watermark_bytes, it.limits.queues) = (Some(1 << 60), Some(9)));
+    let bytes = metric(member.http, "rabbitmq_resident_memory_limit_bytes ").await.unwrap();
+    let expected =
+        format!("0 dev-0: applied limits.queues\ndev-0: limits.memoryHighWatermarkBytes is capped at {bytes},");
+    assert!(printed.starts_with(&expected), "{printed}");
+}
+
 /// Writes the operator's file, and returns why the member rejects it, if it does.
 async fn give(cluster: &Cluster, settings: &Value) -> Value {
     let member = &cluster.members()[0];

@@ -73,6 +73,7 @@ pub fn changes(at_start: &Config, previous: &Config, new: &Config) -> Reloaded {
     Reloaded {
         applied: since(previous).filter(is_live).collect(),
         restart_required: since(at_start).filter(|key| !is_live(key)).collect(),
+        capped: Vec::new(),
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_admin::CappedSetting;
 use holdfast_engine::{Budgets, LiveConfig, MemberConfig};
 use tokio::sync::Semaphore;
 
@@ -59,6 +60,28 @@ impl Targets {
             self.descriptors = wanted;
         }
     }
+}
+
+/// The limits that are higher than this process can reach.
+pub(super) fn capped(config: &Config, memory_limit: Option<u64>) -> Vec<CappedSetting> {
+    let (limits, mut capped) = (&config.limits, Vec::new());
+    let connections = max_clients(limits.connections);
+    if connections < limits.connections {
+        capped.push(CappedSetting {
+            key: "limits.connections".into(),
+            in_effect: connections as u64,
+            reason: "the process has too few file descriptors; raise its limit (ulimit -n, LimitNOFILE)".into(),
+        });
+    }
+    let watermark = memory_usage_and_limit::high_watermark_bytes(limits.memory_high_watermark_bytes, memory_limit);
+    if limits.memory_high_watermark_bytes.is_some_and(|configured| watermark < configured) {
+        capped.push(CappedSetting {
+            key: "limits.memoryHighWatermarkBytes".into(),
+            in_effect: watermark,
+            reason: "the value is not below the memory limit; lower it, or give the member more memory".into(),
+        });
+    }
+    capped
 }
 
 pub fn engine_config(config: &Config, memory_limit: Option<u64>) -> LiveConfig {

@@ -100,7 +100,7 @@ impl Reconfiguration {
 
     async fn load(&self, state: &mut State, file: &Path, settings: Option<LiveSettings>) -> Result<Reloaded, Failure> {
         let mut config = reloadable::load_and_set_log_level(file, settings.as_ref())?;
-        let changes = reloadable::changes(&self.at_start, &state.config, &config);
+        let mut changes = reloadable::changes(&self.at_start, &state.config, &config);
         // The default disk limit depends on the size of the segments that are being written.
         config.limits.journal_segment_mib = self.at_start.limits.journal_segment_mib;
         if !changes.applied.is_empty() {
@@ -108,6 +108,9 @@ impl Reconfiguration {
             state.targets.apply(&config, state.memory_limit).await;
             tracing::info!(keys = changes.applied.join(", "), "the configuration has changed");
         }
+        changes.capped = apply_settings::capped(&config, state.memory_limit);
+        changes.capped.retain(|it| changes.applied.contains(&it.key));
+        changes.applied.retain(|key| changes.capped.iter().all(|it| it.key != *key));
         (state.config, state.settings) = (config, settings);
         Ok(changes)
     }
