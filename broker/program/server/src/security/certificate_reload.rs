@@ -64,9 +64,13 @@ impl Configurations {
     }
 
     fn validity(&self) -> String {
-        self.expires_s
-            .map_or_else(String::new, |seconds| format!(", valid until {}", utc(seconds.saturating_mul(1000))))
+        let of_clients = self.client_expires_s.map(|it| format!("; that for clients is {}", valid_until(Some(it))));
+        valid_until(self.expires_s) + &of_clients.unwrap_or_default()
     }
+}
+
+fn valid_until(seconds: Option<u64>) -> String {
+    format!("valid until {}", seconds.map_or("an unknown time".into(), |it| utc(it.saturating_mul(1000))))
 }
 
 /// The present TLS configurations. Read them again for each connection.
@@ -189,16 +193,26 @@ impl Renewal {
         self.seen = None;
         match found.as_ref().map_err(Failure::clone).and_then(|found| self.fitting(found)) {
             Ok(new) => {
-                tracing::info!("new connections use the new certificate{}", new.validity());
+                tracing::info!("new connections use the new certificate, {}", new.validity());
                 self.current.send_replace(Arc::new(new));
             }
             Err(Failure { problem, remedy, .. }) => tracing::warn!(
-                "the certificate files have changed and are not used: {problem}. The earlier certificate{} stays in use. What \
+                "the certificate files have changed and are not used: {problem}. The earlier {}, stays in use. What \
                  to do: {remedy}",
-                self.current.borrow().validity()
+                self.unrenewed()
             ),
         }
         self.judged = found;
+    }
+
+    /// Describes the served certificate whose new files are at fault.
+    fn unrenewed(&self) -> String {
+        let members = Certificates::load(&self.files.members).and_then(|it| it.check().and(it.client()));
+        let current = self.current.borrow();
+        match self.files.clients.is_some() && members.is_ok() {
+            true => format!("certificate for clients, {}", valid_until(current.client_expires_s)),
+            false => format!("certificate, {}", valid_until(current.expires_s)),
+        }
     }
 
     fn fitting(&self, found: &FileContents) -> Result<Configurations, Failure> {
@@ -257,6 +271,29 @@ mod tests {
         let expiry = |clients| Renewal::begin(&members, clients).unwrap().1.current.borrow().client_expires_s;
         assert_eq!(expiry(Some(&clients)), Some(1_893_456_000));
         assert_eq!(expiry(None), None);
+
+        let (_, renewal) = Renewal::begin(&members, Some(&clients)).unwrap();
+        for (key, expected) in [(&clients.key, "for clients, valid until 2030"), (&members.key, "valid until 4096")] {
+            std::fs::write(key, "broken").unwrap();
+            assert!(renewal.unrenewed().contains(expected), "{}", renewal.unrenewed());
+        }
+    }
+
+    #[test]
+    fn an_empty_file_of_client_cas_counts_as_absent_unless_logins_need_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let members = LocalCa::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
+        let ca = dir.path().join("clients.crt");
+        let clients = ClientTls { ca: Some(ca.clone()), ..ClientTls::new(members.cert.clone(), members.key.clone()) };
+        let required = ClientTls { login: Some(crate::config::CertificateLogin::Required), ..clients.clone() };
+        for empty in ["", "\n", "\u{feff} \r\n"] {
+            std::fs::write(&ca, empty).unwrap();
+            assert!(Renewal::begin(&members, Some(&required)).is_err());
+            let (current, mut renewal) = Renewal::begin(&members, Some(&clients)).unwrap();
+            std::fs::copy(&members.ca, &ca).unwrap();
+            assert!(takes_up(&mut renewal, 2));
+            assert_eq!(current.expiries().0.cas.len(), 1);
+        }
     }
 
     #[test]

@@ -29,6 +29,8 @@ impl ClientPem {
         let text = |bytes: Vec<u8>| utf8_utf16_decoding::decode(&bytes).map_or(bytes, String::into_bytes);
         let read = |path: &Path| std::fs::read(path).map(text).map_err(|error| bad(path, &error.to_string()));
         let ca = files.ca_path().map(read).transpose()?;
+        // Some issuers write an empty `ca.crt`. It counts as absent, unless `login` needs the CAs.
+        let ca = ca.filter(|pem| files.login.is_some() || !pem.trim_ascii().is_empty());
         Ok(Self { cert: read(&files.cert)?, key: read(&files.key)?, ca })
     }
 
