@@ -37,6 +37,7 @@ use holdfast_engine::CertificateUsers;
 use holdfast_engine::Compression;
 use holdfast_engine::MAX_WORKERS;
 use serde::de::value::MapDeserializer;
+use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
@@ -71,7 +72,7 @@ pub struct Config {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub avoid_slow_members: Option<bool>,
     /// `RUST_LOG` overrides it. If this is `None`, the key is not written, since earlier releases refuse it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "any_case", skip_serializing_if = "Option::is_none")]
     pub log_level: Option<LogLevel>,
     #[serde(default, deserialize_with = "section")]
     pub listeners: Listeners,
@@ -99,7 +100,7 @@ pub struct Config {
     #[serde(deserialize_with = "section")]
     pub advertise: Advertise,
     /// If this is `None`, the key is not written, since earlier releases refuse it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "any_case", skip_serializing_if = "Option::is_none")]
     pub peer_compression: Option<Compression>,
     #[serde(deserialize_with = "section")]
     pub tls: TlsFiles,
@@ -116,6 +117,12 @@ fn section<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> R
         Some(section) => Ok(section),
         None => T::deserialize(MapDeserializer::new(std::iter::empty::<(&str, &str)>())),
     }
+}
+
+/// Reads a word such as `INFO` as the variant that has this name in lower case.
+fn any_case<'de, D: Deserializer<'de>, T: DeserializeOwned>(deserializer: D) -> Result<T, D::Error> {
+    let word = Option::<String>::deserialize(deserializer)?.map(|word| word.trim().to_ascii_lowercase());
+    serde_json::from_value(word.into()).map_err(D::Error::custom)
 }
 
 /// The default of `recoverAfterSeconds`, and of `spec.health.recoverAfterSeconds` in a `MessageQueueCluster`.
@@ -206,10 +213,10 @@ pub struct ClientTls {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<PathBuf>,
     /// The part of a client's certificate that names its user.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "any_case")]
     pub login_from: LoginFrom,
     /// Whether clients log in with a certificate. By default they may, but only as users without a password.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "any_case", skip_serializing_if = "Option::is_none")]
     pub login: Option<CertificateLogin>,
     /// The user with whom the cluster was bootstrapped, and whom no certificate may name. `login` needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -248,8 +255,10 @@ pub enum CertificateLogin {
 pub enum LoginFrom {
     /// The common name of its subject.
     #[default]
+    #[serde(alias = "commonname")]
     CommonName,
     /// The whole subject, such as `CN=orders,O=Shop`.
+    #[serde(alias = "distinguishedname")]
     DistinguishedName,
     /// A subject alternative name of this kind.
     Dns,
@@ -881,6 +890,28 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         assert_eq!((&tls.cert, tls.ca_path()), (&config.tls.cert, Some(Path::new("/logins/ca.crt"))));
         assert_eq!(tls.login, Some(CertificateLogin::Required));
         assert_eq!(tls.users(), CertificateUsers::AllBut("holdfast".into()));
+    }
+
+    #[test]
+    fn a_choice_may_have_any_letter_case() {
+        for (line, usual, others) in [
+            ("logLevel: _", "info", ["INFO", "Info"]),
+            ("logLevel: _", "warning", ["WARN", "Warning"]),
+            ("peerCompression: _", "none", ["None", "NONE"]),
+            ("clients: {tls: {cert: c, key: k, login: _}}", "off", ["Off", "OFF"]),
+            (
+                "clients: {tls: {cert: c, key: k, loginFrom: _}}",
+                "distinguishedName",
+                ["DistinguishedName", "DISTINGUISHEDNAME"],
+            ),
+        ] {
+            let read = |word: &str| Config::parse(&format!("{GOOD}{}", line.replace('_', word)), &nothing);
+            for word in others {
+                assert_eq!(read(word).unwrap().to_yaml(), read(usual).unwrap().to_yaml());
+            }
+            let problem = read("secret").unwrap_err().problem;
+            assert!(problem.contains(usual) && !problem.contains("secret"), "{problem}");
+        }
     }
 
     #[test]
