@@ -74,6 +74,8 @@ pub const LOW_SPACE_SEGMENTS: u64 = 4;
 /// Size of the reserve that the journal uses up when its disk is full. At least one segment is needed then: live
 /// message bodies are moved to it, so that old segments can be deleted.
 const RESERVE_SEGMENTS: u64 = 2;
+/// Even empty queues need the open segment, the next one, and space for checkpoints.
+const WORKING_SEGMENTS: u64 = 3;
 
 /// The parts of a running member that the management API works with.
 pub struct Running<'a> {
@@ -116,6 +118,7 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     let runtimes = Runtimes::start().map_err(|error| internal("cannot start threads", &error))?;
     let stop = listen_for_stop(&runtimes.sockets)?;
     let data_dir = DataDir::open(&config.data_dir, Duration::from_secs(config.limits.lock_wait_seconds))?;
+    warn_of_small_volume(config);
     let opening = prepare()?;
     audit::configure(config)?;
     let (tls, renewal) = Renewal::begin(&config.tls, config.client_tls())?;
@@ -238,6 +241,20 @@ impl Listeners {
 pub(crate) fn disk_free_limit_bytes(config: &Config) -> u64 {
     let limits = &config.limits;
     limits.disk_free_limit_bytes.unwrap_or(LOW_SPACE_SEGMENTS * (limits.journal_segment_mib << 20))
+}
+
+/// Such a member would pass its health checks, although no consumer can end its disk alarm.
+fn warn_of_small_volume(config: &Config) {
+    let (disk, limit_mib) = (measure(&config.data_dir), disk_free_limit_bytes(config).div_ceil(1 << 20));
+    let journal_mib = (RESERVE_SEGMENTS + WORKING_SEGMENTS) * config.limits.journal_segment_mib;
+    let (available_mib, needed_mib) = (disk.used_bytes.saturating_add(disk.free_bytes) >> 20, journal_mib + limit_mib);
+    if available_mib < needed_mib {
+        tracing::warn!(
+            "the data directory {} has space for {available_mib} MiB, but needs at least {needed_mib} MiB: {journal_mib} MiB \
+             for the journal, and {limit_mib} MiB that must stay free. Publishers will be blocked: use a larger volume",
+            config.data_dir.display()
+        );
+    }
 }
 
 type OpenJournal = Journal<MeasuredFiles>;
