@@ -28,7 +28,9 @@ ENGINE = """case $1 in
   image) case $0 in *docker) printf sha256: ;; esac; echo 0123456789abcdef ;;
   save) echo "$4" >>"$3" ;;
 esac"""
-LOAD = 'cat "$3" >>"$HOME/loaded"'
+# The first BAD_LOADS attempts fail, which minikube does not show in its exit code.
+LOAD = """echo >>"$HOME/attempts"
+if [ "$(sed -n '$=' "$HOME/attempts")" -gt "${BAD_LOADS:-0}" ]; then cat "$3" >>"$HOME/loaded"; else test "${0##*/}" = minikube; fi"""
 FAKES = {
     "bin/docker": ENGINE,
     "bin/podman": ENGINE,
@@ -50,6 +52,7 @@ FAKES = {
     "bin/minikube": f"""server() {{ kubectl config view --output 'jsonpath={{..server}}' "$@"; }}
     case "$*" in
       "status --profile=play") test "$(server)" = "$(server --kubeconfig "$HOME/own")" ;;
+      "image ls --profile=play") cat "$HOME/loaded" ;;
       "image load "*" --profile=play") {LOAD} ;;
       *) exit 1 ;;
     esac""",
@@ -169,6 +172,20 @@ def test_too_few_zones_are_only_a_warning(laptop: Laptop, zones: str, warns: boo
 @pytest.mark.parametrize("call", ["docker build*broker", "docker image*broker", "docker save*broker", "kind load", "cargo"])
 def test_a_failed_step_ends_the_demo_with_its_output(laptop: Laptop, call: str) -> None:
     assert "has failed" in laptop.make("demo", "CLUSTER=kind", succeeds=False, FAILS=call)
+    assert not laptop.calls("holdfast-e2e")
+
+
+@pytest.mark.parametrize("tool", CLUSTERS)
+def test_a_failed_load_is_repeated(laptop: Laptop, tool: str) -> None:
+    laptop.create_cluster(tool)
+    laptop.make("demo", f"CLUSTER={tool}", BAD_LOADS="2")
+    assert len((laptop.home / "loaded").read_text().split()) == 2
+
+
+@pytest.mark.parametrize("tool", CLUSTERS)
+def test_the_demo_does_not_run_without_its_images(laptop: Laptop, tool: str) -> None:
+    laptop.create_cluster(tool)
+    assert "has not loaded localhost/holdfast/broker" in laptop.make("demo", f"CLUSTER={tool}", succeeds=False, BAD_LOADS="3")
     assert not laptop.calls("holdfast-e2e")
 
 
