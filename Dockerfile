@@ -1,7 +1,9 @@
 # The images of `make image`, without its label of the version, for those who build elsewhere, on a Mac for instance:
 #   docker build -t holdfast/broker .
 #   docker build -t holdfast/broker:shell --target broker-shell .
+#   docker build -t holdfast/broker:compose --target broker-compose .
 #   docker build -t holdfast/operator --target operator .
+# Podman needs `--format docker`, or it drops the health check.
 # `--build-arg BUILD=try` compiles much faster, for a slow broker. BASE is a Debian with Rust, GCC, make and Python.
 ARG BASE=docker.io/library/rust:1.95-bookworm
 FROM $BASE AS build
@@ -9,7 +11,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends busybox
 WORKDIR /source
 COPY . .
 ARG BUILD=release
-RUN make image BUILD="$BUILD" PROGRAMS="holdfast-broker holdfast-operator" && for name in broker broker-shell operator; do \
+RUN make image BUILD="$BUILD" PROGRAMS="holdfast-broker holdfast-operator" && for name in broker broker-shell broker-compose operator; do \
       mkdir -p /images/$name && tar -xOf target/images/$name.tar --wildcards '*/layer.tar' | tar -xp -C /images/$name || exit 1; \
     done && rm -rf target
 
@@ -25,6 +27,14 @@ HEALTHCHECK --interval=5s --timeout=10s --start-period=120s CMD ["rabbitmq-diagn
 
 FROM broker-settings AS broker-shell
 COPY --from=build /images/broker-shell /
+VOLUME /var/lib/holdfast
+ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]
+CMD ["single"]
+
+FROM broker-settings AS broker-compose
+COPY --from=build /images/broker-compose /
+USER 0:0
+ENV HOLDFAST_RUN_AS=65532
 VOLUME /var/lib/holdfast
 ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]
 CMD ["single"]

@@ -15,10 +15,13 @@ build: programs
 
 image: shell-image ## the broker's and the operator's images, in target/images; TAG=…
 
+# What Compose files for RabbitMQ and Kafka mount or write to.
+BROKER_FOLDERS := /etc/rabbitmq /etc/rabbitmq/conf.d /var/lib/rabbitmq /var/lib/rabbitmq/mnesia /var/lib/kafka /var/lib/kafka/data \
+  /bitnami /bitnami/rabbitmq /bitnami/rabbitmq/mnesia /bitnami/kafka /bitnami/kafka/data
 # Without arguments, the broker's image is a single member. The operator's pods give their own command, and would
 # inherit variables, so the image sets none. Its volume is where members mount theirs.
-BROKER_IMAGE := --cmd single --volume /var/lib/holdfast --folder /var/lib/rabbitmq $(addprefix --expose ,5672 15672 15692) \
-  $(addprefix --link ,$(TOOLS)) $(addprefix --health-check ,rabbitmq-diagnostics check_running)
+BROKER_IMAGE := --cmd single --volume /var/lib/holdfast $(addprefix --folder ,$(BROKER_FOLDERS)) --user-alias rabbitmq \
+  $(addprefix --expose ,5672 15672 15692) $(addprefix --link ,$(TOOLS)) $(addprefix --health-check ,rabbitmq-diagnostics check_running)
 
 # The tag changes with the program. Otherwise a running cluster would keep the image of an earlier build.
 images: programs
@@ -31,9 +34,11 @@ images: programs
 	done
 
 shell-image: images
-	echo "$$(cat $(IMAGES)/broker.name)-shell" >$(IMAGES)/broker-shell.name
-	release/image $(BIN)/holdfast-broker -o $(IMAGES)/broker-shell.tar -t "$$(cat $(IMAGES)/broker-shell.name)" --version $(VERSION) \
-	  $(BROKER_IMAGE) --shell
+	for kind in shell compose; do \
+	  echo "$$(cat $(IMAGES)/broker.name)-$$kind" >$(IMAGES)/broker-$$kind.name; \
+	  release/image $(BIN)/holdfast-broker -o $(IMAGES)/broker-$$kind.tar -t "$$(cat $(IMAGES)/broker-$$kind.name)" --version $(VERSION) \
+	    $(BROKER_IMAGE) --shell $$(test $$kind = shell || echo --bash --start-as-root); \
+	done
 
 plugin: ## kubectl holdfast for this machine, in target/dist
 	$(COMPILE) --bin kubectl-holdfast

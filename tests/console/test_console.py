@@ -292,6 +292,13 @@ class Pages(ConsoleTest):
             red, green, blue = (int(part) for part in re.findall(r"\d+", card.evaluate("it => getComputedStyle(it).backgroundColor"))[:3])
             self.assertLess(red, max(green, blue), name)
 
+    def test_a_warning_of_the_start_is_on_every_page(self) -> None:
+        warning = f"/var/lib/rabbitmq is not used, since it holds {MARKUP}"
+        self.page.route("**/api/holdfast/about", lambda route: route.fulfill(json=route.fetch().json() | {"warnings": [warning]}))
+        for name in "Queues", "Exchanges":
+            self.go(name)
+            expect(self.page.get_by_text(warning)).to_be_visible()
+
     def test_a_slow_disk_is_named(self) -> None:
         def slow(route: Any) -> None:
             answer = route.fetch()

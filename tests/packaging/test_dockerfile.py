@@ -54,8 +54,9 @@ def buildah() -> Iterator[Buildah]:
         yield tool
 
 
-@pytest.mark.parametrize(("version", "options"), [("test", []), ("test-shell", ["--target=broker-shell"])], ids=["default", "shell"])
-def test_the_broker_works_as_in_a_release(buildah: Buildah, version: str, options: list[str]) -> None:
+@pytest.mark.parametrize("suffix", ["", "-shell", "-compose"], ids=["default", "shell", "compose"])
+def test_the_broker_works_as_in_a_release(buildah: Buildah, suffix: str) -> None:
+    version, options = f"test{suffix}", [f"--target=broker{suffix}"] if suffix else []
     tag, archive = f"localhost/broker:{version}", buildah.folder / f"{version}.tar"
     buildah.build(tag, *options)
     buildah("push", tag, f"docker-archive:{archive}:{tag}")

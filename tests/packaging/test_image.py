@@ -31,7 +31,7 @@ STOP_SECONDS = 10
 MEMORY_BYTES = 256 << 20
 
 
-@pytest.mark.parametrize("name", ["broker", "broker-shell"])
+@pytest.mark.parametrize("name", ["broker", "broker-shell", "broker-compose"])
 def test_the_image(name: str, pytestconfig: pytest.Config) -> None:
     archive = pytestconfig.rootpath / f"target/images/{name}.tar"
     if not archive.exists():
@@ -150,9 +150,11 @@ class Container:
 def try_image(archive: Path, folder: Path) -> None:
     run("ip", "link", "set", "lo", "up")
     image = Image(archive, folder)
-    assert [variable.partition("=")[0] for variable in image.config["Env"]] == ["PATH"], image.config
+    variables = [variable.partition("=")[0] for variable in image.config["Env"]]
+    expected = ("0:0", ["PATH", "HOLDFAST_RUN_AS"]) if image.name.endswith("-compose") else ("65532:65532", ["PATH"])
+    assert (image.config["User"], variables) == expected, image.config
     assert {"5672/tcp", "15672/tcp"} <= set(image.config["ExposedPorts"]) and VOLUME in image.config["Volumes"]
-    has_shell = image.name.endswith("-shell")
+    has_shell = image.name.endswith(("-shell", "-compose"))
     assert ("/bin/sh" in image.files) == has_shell
     cases = [start_script] if has_shell else [data_outlives_host_name_and_address, refused_volumes, mounts_for_rabbitmq]
     for case in (without_anything, *cases):
@@ -195,7 +197,7 @@ def mounts_for_rabbitmq(image: Image) -> None:
     etc, data, of_rabbitmq = image.new_volume(), image.new_volume(RABBITMQ_VOLUME), image.new_volume(RABBITMQ_VOLUME)
     (etc / "rabbitmq.conf").write_text("default_vhost = shop\n")
     (etc / "definitions.json").write_text(json.dumps({"users": [{"name": "app", "password": "secret", "tags": []}]}))
-    (of_rabbitmq / "mnesia").mkdir()
+    (of_rabbitmq / "mnesia/rabbit@host").mkdir(parents=True)
     for volume, vhosts in ((data, ["shop"]), (data, ["added", "shop"]), (of_rabbitmq, ["shop"])):
         with Container(image, image.new_volume(), {"/etc/rabbitmq": etc, RABBITMQ_VOLUME: volume}, ["rabbitmq-server"]) as container:
             container.wait_until_ready()

@@ -17,7 +17,7 @@ import * as queues from "./pages/queues.js";
 import * as quotas from "./pages/quotas.js";
 import * as stream from "./pages/stream.js";
 import * as streams from "./pages/streams.js";
-import { forget, hasTag, learn, session } from "./session.js";
+import { forget, hasTag, learn, session, startWarnings } from "./session.js";
 import * as signOn from "./signon.js";
 
 /**
@@ -61,6 +61,7 @@ const app = /** @type {HTMLElement} */ (document.getElementById("app"));
 const nav = h("nav", { "aria-label": "Pages" });
 const main = h("main", { id: "main", tabindex: "-1" });
 const trouble = h("p", { class: "banner", role: "alert", hidden: true });
+const warnings = h("div", {});
 /** @type {Page | null} */
 let shown = null;
 /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -106,6 +107,14 @@ function clusterCard() {
   // Red and amber are left out, since elsewhere they mean trouble.
   card.style.setProperty("--hue", String(FIRST_HUE + hue * ((LAST_HUE - FIRST_HUE) / 360)));
   return card;
+}
+
+function drawFrame() {
+  drawNav();
+  fill(
+    warnings,
+    startWarnings().map((text) => h("p", { class: "banner" }, `Warning: ${text}.`)),
+  );
 }
 
 function drawNav() {
@@ -250,13 +259,13 @@ async function showPage() {
   const learned = learn().catch(() => false);
   // Waits for the answer only if the member has never answered before.
   if (session() === null) await learned;
-  else learned.then((isNew) => isNew && drawNav());
+  else learned.then((isNew) => isNew && drawFrame());
   if (location.hash !== asked || !isLoggedIn()) return;
   if (["", "#", "#/"].includes(asked) && !isFor(PAGES[0] ?? {})) {
     location.replace("#/queues");
     return;
   }
-  drawNav();
+  drawFrame();
   trouble.hidden = true;
   main.classList.remove("outdated");
   freshAt = null;
@@ -368,7 +377,7 @@ function start() {
       },
       "Skip to the page",
     ),
-    h("div", { class: "frame" }, nav, h("div", { class: "page" }, trouble, main)),
+    h("div", { class: "frame" }, nav, h("div", { class: "page" }, warnings, trouble, main)),
   );
   showPage();
 }

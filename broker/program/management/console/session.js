@@ -36,6 +36,11 @@ export function session() {
   return about;
 }
 
+/** @returns {string[]} what the member has found wrong at its start */
+export function startWarnings() {
+  return about?.warnings ?? [];
+}
+
 /** @param {...string} tags */
 export function hasTag(...tags) {
   return about === null || about.tags.some((/** @type {string} */ tag) => tags.includes(tag));

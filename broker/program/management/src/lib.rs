@@ -68,6 +68,7 @@ struct Management {
     tls: CurrentTls,
     guard: Arc<Guard>,
     allows_remote_guest: bool,
+    console_warnings: Vec<String>,
     offers_scram: bool,
     /// If set, changes are made here instead of in the cluster.
     dry_run: Option<Arc<Mutex<DryRun>>>,
@@ -90,6 +91,7 @@ pub fn start(running: Running<'_>) -> Router {
         tls,
         guard,
         allows_remote_guest: config.management.as_ref().is_some_and(|it| it.allow_remote_guest),
+        console_warnings: config.management.iter().flat_map(|it| it.console_warnings.clone()).collect(),
         offers_scram: config.offers_scram(),
         dry_run: None,
     });

@@ -1,59 +1,115 @@
 //! Chooses the data directory of a single-node broker that runs in a container.
 //!
-//! A usable volume mounted at RabbitMQ's data path is preferred to the volume that Holdfast's image declares, unless
-//! the latter already has data.
+//! A usable volume mounted at RabbitMQ's or Kafka's data path is preferred to the volume that Holdfast's image
+//! declares, unless the latter already has data.
 
 use std::path::{Path, PathBuf};
 
-use holdfast_server::storage::data_dir::{MARKER, WITHOUT_DATA};
+use holdfast_server::storage::data_dir::{MARKER, any_content};
 use rustix::fs::{Access, access};
 
 use super::prepare_data_dir::config_file;
 
 /// The volume of the image.
 pub(super) const IMAGE_VOLUME: &str = "/var/lib/holdfast";
-/// Where Compose files for RabbitMQ mount theirs.
-const RABBITMQ_VOLUMES: [&str; 2] = ["/var/lib/rabbitmq/mnesia", "/var/lib/rabbitmq"];
+/// Has a folder for each node of RabbitMQ. Some Compose files mount only that.
+const MNESIA: &str = "/var/lib/rabbitmq/mnesia";
+/// Where Compose files for RabbitMQ and Kafka mount their volume, in the order of preference. The image needs each of
+/// these folders (`release/release.mk`), or a new volume there would belong to root.
+const OTHER_VOLUMES: [&str; 9] = [
+    MNESIA,
+    "/var/lib/rabbitmq",
+    "/var/lib/kafka/data",
+    "/var/lib/kafka",
+    "/bitnami/rabbitmq/mnesia",
+    "/bitnami/rabbitmq",
+    "/bitnami/kafka/data",
+    "/bitnami/kafka",
+    "/bitnami",
+];
 
-/// Returns a mount for RabbitMQ's data if it can be used, and otherwise the image's volume.
-pub(super) fn data_dir() -> PathBuf {
-    let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let is_mounted = |folder: &&str| mounts.lines().any(|line| line.split(' ').nth(4) == Some(*folder));
-    for folder in RABBITMQ_VOLUMES.into_iter().filter(is_mounted) {
-        match blocker(Path::new(folder), Path::new(IMAGE_VOLUME)) {
-            None => return folder.into(),
-            Some(why) => tracing::warn!("{folder} is not used, since {why}. The data is in {IMAGE_VOLUME}"),
-        }
-    }
-    IMAGE_VOLUME.into()
+pub(super) struct Choice {
+    pub(super) folder: PathBuf,
+    /// One for each mount, if none of them gets the data.
+    pub(super) warnings: Vec<String>,
 }
 
-fn blocker(mount: &Path, own: &Path) -> Option<String> {
-    if own.exists() && content(own).is_some() {
-        return Some(format!("{} has data", own.display()));
+/// Unless a folder is `given`, chooses a mount for another broker's data if one can be used, or else the image's volume.
+pub(super) fn choose(given: Option<&Path>) -> Choice {
+    match given {
+        Some(folder) => Choice { folder: folder.into(), warnings: Vec::new() },
+        None => choose_among(mounts(), Path::new(IMAGE_VOLUME)),
     }
-    // If this data cannot be used, the start must fail instead of serving empty queues.
-    if mount.join(MARKER).exists() {
-        return None;
+}
+
+fn mounts() -> Vec<PathBuf> {
+    let table = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+    let mut all: Vec<&Path> = table.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new).collect();
+    all.sort();
+    let known = OTHER_VOLUMES.into_iter().map(Path::new).filter(|folder| all.contains(folder));
+    let of_nodes = all.iter().copied().filter(|mount| mount.parent() == Some(Path::new(MNESIA)) && mount.is_dir());
+    known.chain(of_nodes).map(Path::to_owned).collect()
+}
+
+fn choose_among(mut mounts: Vec<PathBuf>, own: &Path) -> Choice {
+    // An empty mount that was added later must not hide the data.
+    mounts.sort_by_key(|mount| !mount.join(MARKER).exists());
+    let mut warnings = Vec::new();
+    for mount in mounts {
+        let Some(Blocker { cause, remedy }) = blocker(&mount, own) else {
+            return Choice { folder: mount, warnings: Vec::new() };
+        };
+        let (mount, own) = (mount.display(), own.display());
+        warnings.push(format!(
+            "{mount} is not used, since {cause}. The data is in {own}, and is lost with this container unless you have \
+             mounted a volume there. To use {mount}, {remedy}"
+        ));
     }
-    let user = rustix::process::geteuid().as_raw();
-    let unwritable = || {
-        access(mount, Access::WRITE_OK).err().map(|_| format!("user {user} cannot write it (`chown {user} FOLDER`)"))
-    };
-    content(mount).map(|what| format!("it holds {what}")).or_else(unwritable)
+    Choice { folder: own.into(), warnings }
+}
+
+struct Blocker {
+    cause: String,
+    remedy: String,
+}
+
+fn blocker(mount: &Path, own: &Path) -> Option<Blocker> {
+    // If the mount has data that cannot be used, the start must fail instead of serving empty queues.
+    let has_data = mount.join(MARKER).exists();
+    if !has_data && let Some(what) = content(mount) {
+        return Some(Blocker { cause: format!("it holds {what}"), remedy: "mount an empty volume there".into() });
+    }
+    if !has_data && access(mount, Access::WRITE_OK).is_err() {
+        let user = rustix::process::geteuid().as_raw();
+        return Some(Blocker {
+            cause: format!("user {user} cannot write it"),
+            remedy: format!(
+                "mount it writable, and run `chown {user} FOLDER` or use the image tag that ends in -compose"
+            ),
+        });
+    }
+    (own.exists() && content(own).is_some()).then(|| Blocker {
+        cause: format!("{} has data", own.display()),
+        remedy: match has_data {
+            true => format!("which has other data, start with an empty {}", own.display()),
+            false => "stop the container and move the data there".into(),
+        },
+    })
 }
 
 /// Describes something in the folder, unless it is empty.
 fn content(folder: &Path) -> Option<String> {
-    let Ok(entries) = std::fs::read_dir(folder) else { return Some("files that cannot be listed".into()) };
-    let mut names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
-    names.find(|name| !WITHOUT_DATA.contains(&name.as_str())).map(|name| format!("`{name}`"))
+    match any_content(folder) {
+        Ok(name) => name.map(|name| format!("`{name}`")),
+        Err(_) => Some("files that cannot be listed".into()),
+    }
 }
 
 /// The configuration of the single member in this container, if one has been started.
 pub fn config_in_image() -> Option<PathBuf> {
-    let folders = [IMAGE_VOLUME].into_iter().chain(RABBITMQ_VOLUMES);
-    folders.map(|folder| config_file(Path::new(folder))).find(|file| file.exists())
+    // With `--data-dir`, the folder need not be a mount.
+    let folders = [IMAGE_VOLUME].into_iter().chain(OTHER_VOLUMES).map(PathBuf::from).chain(mounts());
+    folders.map(|folder| config_file(&folder)).find(|file| file.exists())
 }
 
 #[cfg(test)]
@@ -62,21 +118,30 @@ mod tests {
 
     #[test]
     fn a_mount_is_used_if_it_is_empty_or_ours_and_the_own_volume_has_no_data() {
-        let empty = "lost+found";
-        let cases = [
-            (empty, empty, true),
-            (MARKER, empty, true),
-            ("mnesia", empty, false),
-            (empty, MARKER, false),
-            (MARKER, MARKER, false),
+        let cases: [(&[&str], _); 8] = [
+            (&["first/lost+found", "own/lost+found"], "first"),
+            (&["first/rabbitmq/mnesia", "first/.erlang.cookie", "first/.gitkeep"], "first"),
+            (&["first/HOLDFAST"], "first"),
+            (&["second/HOLDFAST"], "second"),
+            (&["first/mnesia/rabbit@host"], "second"),
+            (&["first/mnesia/rabbit@host", "second/orders-0"], "own"),
+            (&["own/HOLDFAST"], "own"),
+            (&["first/HOLDFAST", "own/HOLDFAST"], "own"),
         ];
-        for (in_mount, in_own, is_used) in cases {
-            let [mount, own] = [in_mount, in_own].map(|name| {
-                let folder = tempfile::tempdir().unwrap();
-                std::fs::write(folder.path().join(name), "").unwrap();
-                folder
-            });
-            assert_eq!(blocker(mount.path(), own.path()).is_none(), is_used, "{in_mount} {in_own}");
+        for (present, expected) in cases {
+            let root = tempfile::tempdir().unwrap();
+            let at = |name: &str| root.path().join(name);
+            ["first", "second"].iter().chain(present).for_each(|name| std::fs::create_dir_all(at(name)).unwrap());
+            let Choice { folder, warnings } = choose_among(vec![at("first"), at("second")], &at("own"));
+            assert_eq!((folder, warnings.is_empty()), (at(expected), expected != "own"), "{present:?}");
+        }
+    }
+
+    #[test]
+    fn the_image_has_a_folder_for_each_mount() {
+        let recipe = include_str!("../../../../../release/release.mk");
+        for folder in OTHER_VOLUMES {
+            assert!(recipe.split_whitespace().any(|word| word == folder), "{folder}");
         }
     }
 }

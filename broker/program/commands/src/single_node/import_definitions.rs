@@ -32,26 +32,51 @@ struct Outline {
     users: Option<Vec<IgnoredAny>>,
 }
 
-impl DefinitionsFile {
-    /// Reads files, and the JSON files in directories.
-    pub(super) fn read_all(paths: &[PathBuf]) -> Result<Vec<Self>, Failure> {
-        let mut all = Vec::new();
+/// What a start has found to import.
+#[derive(Default)]
+pub(super) struct Definitions {
+    pub(super) files: Vec<DefinitionsFile>,
+    /// Why files or directories were left out.
+    pub(super) skipped: Vec<Failure>,
+}
+
+impl Definitions {
+    /// Reads files, and the JSON files in directories. Skips those that are empty.
+    pub(super) fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
+        let mut found = Self::default();
         for path in paths {
             let files = if path.is_dir() { files_in(path, "json")? } else { vec![path.clone()] };
             if files.is_empty() {
-                tracing::warn!("{} is a directory without definitions: check what is mounted there", path.display());
+                let problem = format!("{} is a directory without definitions", path.display());
+                let remedy =
+                    "check what is mounted there: Docker creates a directory in place of a file that the host lacks";
+                found.skipped.push(Failure::new(ExitKind::Config, problem, remedy));
             }
-            all.extend(files);
+            for file in files {
+                let text = read_text(&file)?;
+                if text.trim().is_empty() {
+                    let remedy = "write the definitions into it, or `{}` to define nothing";
+                    found.skipped.push(Failure::new(ExitKind::Config, format!("{} is empty", file.display()), remedy));
+                } else {
+                    found.files.push(DefinitionsFile::parse(file, text)?);
+                }
+            }
         }
-        all.into_iter().map(Self::read).collect()
+        Ok(found)
     }
 
-    fn read(path: PathBuf) -> Result<Self, Failure> {
-        let mut text = read_text(&path)?;
-        if text.trim().is_empty() {
-            tracing::warn!("{} is empty, so it defines nothing", path.display());
-            text = "{}".into();
-        }
+    /// Fails if something was skipped.
+    pub(super) fn complete(self) -> Result<Self, Failure> {
+        self.skipped.first().cloned().map_or(Ok(self), Err)
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.skipped.iter().map(|it| format!("definitions were not imported: {}; {}", it.problem, it.remedy))
+    }
+}
+
+impl DefinitionsFile {
+    fn parse(path: PathBuf, text: String) -> Result<Self, Failure> {
         let outline: Outline = serde_json::from_str(&text).map_err(|error| {
             // Only an error of this kind quotes the file, which has passwords.
             let why = match error.is_data() {

@@ -8,6 +8,7 @@
 //! - `import_definitions`: what each start imports.
 //! - `kafka_listener`: the listener for Kafka clients.
 //! - `choose_data_dir`: where the data directory is.
+//! - `drop_root`: how the image for Compose gets a data directory that it can write.
 //! - `plugin_listeners`: the listeners for STOMP and MQTT.
 //! - `prepare_data_dir`: the files that this command adds to the data directory.
 //! - `bootstrap_and_readiness`: what happens between the member's start and its first client.
@@ -15,6 +16,7 @@
 mod bootstrap_and_readiness;
 mod choose_data_dir;
 mod conf_files;
+mod drop_root;
 mod env_vars;
 mod import_definitions;
 mod kafka_listener;
@@ -38,11 +40,11 @@ use holdfast_server::monitoring::memory_limit_bytes;
 use holdfast_server::run::{self, StartManagement};
 
 pub(crate) use bootstrap_and_readiness::wait_for_first_start;
-use choose_data_dir::IMAGE_VOLUME;
 pub use choose_data_dir::config_in_image;
+use choose_data_dir::{Choice, IMAGE_VOLUME};
 use conf_files::Conf;
 use env_vars::Variables;
-use import_definitions::DefinitionsFile;
+use import_definitions::Definitions;
 use prepare_data_dir::Volume;
 use rabbitmq_conf_mapping::{Listener, Settings};
 
@@ -64,9 +66,12 @@ const SHUTDOWN_SECONDS: u64 = 5;
 /// The options of `single`.
 #[derive(Clone, Debug, Args)]
 pub struct SingleArgs {
-    /// Where the member keeps its data. Default: a volume at /var/lib/rabbitmq, or else /var/lib/holdfast.
+    /// Where the member keeps its data. Default: a mount for RabbitMQ's or Kafka's data, or else /var/lib/holdfast.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// If started as root, give the data directory to this user, and continue with it as user and group.
+    #[arg(long, value_name = "ID", env = "HOLDFAST_RUN_AS")]
+    run_as: Option<u32>,
     /// Definitions to import at each start: a file, or a directory of them. Default: load_definitions of rabbitmq.conf.
     #[arg(long, value_name = "PATH", env = "HOLDFAST_DEFINITIONS")]
     definitions: Option<OsString>,
@@ -91,6 +96,10 @@ pub struct SingleArgs {
 
 /// Runs the member until the process is told to stop.
 pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Failure> {
+    let Choice { folder: data_dir, mut warnings } = choose_data_dir::choose(args.data_dir.as_deref());
+    if let Some(user) = args.run_as.filter(|user| *user != 0 && rustix::process::geteuid().is_root()) {
+        return Err(drop_root::continue_as(user, &data_dir));
+    }
     let environment = |name: &str| std::env::var(name).ok();
     // Outside the image, that folder belongs to a real RabbitMQ.
     let is_in_image = args.data_dir.as_deref().is_none_or(|dir| dir == Path::new(IMAGE_VOLUME));
@@ -100,13 +109,17 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
     for warning in &settings.warnings {
         tracing::warn!("{warning}");
     }
-    let definitions = definitions(args, &settings, folder)?;
-    let volume = Volume::check(&args.data_dir.clone().unwrap_or_else(choose_data_dir::data_dir))?;
+    let volume = Volume::check(&data_dir)?;
+    let definitions = definitions(args, &settings, folder, &volume)?;
+    warnings.extend(definitions.warnings());
+    for warning in &warnings {
+        tracing::warn!("{warning}");
+    }
     let mut config = Config {
         audit: AuditConfig::of_environment(&environment)?,
         authentication: authentication::of_environment(&environment)?,
         shovels: ShovelsConfig::of_environment(&environment)?,
-        ..config(args, &settings, &volume)
+        ..config(args, &settings, &volume, warnings)
     };
     args.kafka.add_to(&mut config, &settings.account);
     if let Some(login) = settings.anonymous.clone() {
@@ -121,7 +134,7 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
     config.add_clients_of(&environment)?;
     let prepare = || {
         volume.prepare(&config)?;
-        Ok(bootstrap_and_readiness::open(config.clone(), volume.clone(), settings, definitions))
+        Ok(bootstrap_and_readiness::open(config.clone(), volume.clone(), settings, definitions.files))
     };
     run::run_prepared(&config, management, prepare).map_err(|failure| match failure.kind {
         // The usual remedy names keys of a configuration file.
@@ -134,21 +147,31 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
     })
 }
 
-fn definitions(args: &SingleArgs, settings: &Settings, folder: Option<&Path>) -> Result<Vec<DefinitionsFile>, Failure> {
-    if let Some(path) = args.definitions.as_ref().filter(|path| !path.is_empty()) {
-        return DefinitionsFile::read_all(&[path.into()]);
-    }
-    // Older images of RabbitMQ load this file without a setting. Since nothing names it, it must not stop the start.
-    let implied = folder.map(|folder| folder.join("definitions.json"));
-    match implied.filter(|file| settings.definitions.is_empty() && file.exists()) {
+/// A first start needs all definitions, or it would create `guest` in place of their users.
+fn definitions(
+    args: &SingleArgs,
+    settings: &Settings,
+    folder: Option<&Path>,
+    volume: &Volume,
+) -> Result<Definitions, Failure> {
+    let named = match args.definitions.as_ref().filter(|path| !path.is_empty()) {
+        Some(path) => vec![path.into()],
+        None => settings.definitions.clone(),
+    };
+    // Older images of RabbitMQ load this file without a setting. Since nothing names it, it stops only a start that
+    // would create `guest`.
+    let implied = folder.map(|folder| folder.join("definitions.json")).filter(|file| named.is_empty() && file.exists());
+    let are_needed = !volume.is_bootstrapped() && (implied.is_none() || settings.account.is_guest());
+    let found = match implied {
         Some(file) => {
-            Ok(DefinitionsFile::read_all(&[file]).inspect_err(|it| tracing::warn!("{it}")).unwrap_or_default())
+            Definitions::read(&[file]).unwrap_or_else(|why| Definitions { files: Vec::new(), skipped: vec![why] })
         }
-        None => DefinitionsFile::read_all(&settings.definitions),
-    }
+        None => Definitions::read(&named)?,
+    };
+    if are_needed { found.complete() } else { Ok(found) }
 }
 
-fn config(args: &SingleArgs, settings: &Settings, volume: &Volume) -> Config {
+fn config(args: &SingleArgs, settings: &Settings, volume: &Volume, console_warnings: Vec<String>) -> Config {
     let public = |port: Option<u16>, listener: Listener| {
         let ip = args.listen.or(listener.ip).unwrap_or(Ipv6Addr::UNSPECIFIED.into());
         Listen::At(SocketAddr::new(ip, port.unwrap_or(listener.port)))
@@ -177,6 +200,7 @@ fn config(args: &SingleArgs, settings: &Settings, volume: &Volume) -> Config {
         management: Some(ManagementConfig {
             listen: public(args.management_port, settings.management),
             allow_remote_guest: true,
+            console_warnings,
             ..ManagementConfig::default()
         }),
         clients: None,

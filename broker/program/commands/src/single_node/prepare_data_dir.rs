@@ -52,7 +52,7 @@ impl Volume {
         self.refuse_cluster()?;
         let run = self.0.join(RUN);
         let prepare_dirs = || {
-            if !self.is_marked() {
+            if !is_marked(&self.0) {
                 File::create(self.0.join(BOOTSTRAP_MARK))?;
                 self.sync()?;
             }
@@ -82,12 +82,13 @@ impl Volume {
         File::open(&self.0)?.sync_all()
     }
 
-    fn is_marked(&self) -> bool {
-        is_bootstrapping(&self.0) || self.0.join(MARK).exists()
+    /// Whether a first start has finished.
+    pub(super) fn is_bootstrapped(&self) -> bool {
+        self.0.join(MARK).exists()
     }
 
     fn refuse_cluster(&self) -> Result<(), Failure> {
-        if self.is_marked() || !OF_A_CLUSTER.iter().any(|name| self.0.join(name).exists()) {
+        if is_marked(&self.0) || !OF_A_CLUSTER.iter().any(|name| self.0.join(name).exists()) {
             return Ok(());
         }
         Err(Failure::new(
@@ -104,10 +105,16 @@ impl Volume {
             format!("user {user} cannot write the data directory {}: {error}", self.0.display()),
             format!(
                 "use a named volume with free space; give a folder of the host to this user (`chown {user} FOLDER`), \
-                 or start as its owner (`docker run --user`); outside a container, give --data-dir"
+                 start as its owner (`docker run --user`), or use the image tag that ends in -compose; \
+                 outside a container, give --data-dir"
             ),
         )
     }
+}
+
+/// Whether this is the directory of a single member.
+pub(super) fn is_marked(data_dir: &Path) -> bool {
+    is_bootstrapping(data_dir) || data_dir.join(MARK).exists()
 }
 
 pub(super) fn config_file(data_dir: &Path) -> PathBuf {

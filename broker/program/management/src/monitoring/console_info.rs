@@ -43,6 +43,7 @@ async fn about(State(management): Shared, caller: Caller) -> ApiResult {
         "cluster_id": id,
         "version": env!("CARGO_PKG_VERSION"),
         "member": management.member,
+        "warnings": management.console_warnings,
         "user": caller.identity.name,
         "tags": caller.identity.tags,
         "permissions": own.iter().map(permission_json).collect::<Vec<_>>(),

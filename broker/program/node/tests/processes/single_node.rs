@@ -293,6 +293,30 @@ async fn each_start_loads_the_definitions_of_rabbitmq_conf_and_their_users_repla
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn empty_definitions_stop_a_first_start_and_are_a_warning_later() {
+    let [data, etc] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let path = |name: &str| etc.path().join(name).display().to_string();
+    std::fs::create_dir(path("missing")).unwrap();
+    let users = r#"{"users": [{"name": "app", "password": "secret", "tags": "management"}]}"#;
+    for (name, text) in [("empty.json", ""), ("blank", "\u{feff} \r\n"), ("users.json", users)] {
+        std::fs::write(path(name), text).unwrap();
+    }
+    let cases = [("empty.json", "is empty"), ("blank", "is empty"), ("missing", "is a directory"), (".", "is empty")];
+    for (name, cause) in cases {
+        let mut single = Single::spawn(data.path(), &[("HOLDFAST_DEFINITIONS", &path(name))]);
+        assert_eq!(single.exit_code().await, Some(78));
+        assert!(single.written("log").contains(cause), "{}", single.written("log"));
+    }
+    drop(Single::start(data.path(), &[("HOLDFAST_DEFINITIONS", &path("users.json"))]).await);
+    for (name, cause) in cases {
+        let single = Single::start(data.path(), &[("HOLDFAST_DEFINITIONS", &path(name))]).await;
+        assert_eq!(single.tool("rabbitmqctl -s list_users"), "app\t[management]\n");
+        let about = Http { at: single.management, login: "app:secret" }.expect(200, "GET holdfast/about", "").await;
+        assert!(about["warnings"].to_string().contains(cause) && single.written("log").contains(cause), "{about}");
+    }
+}
+
 #[tokio::test]
 async fn the_commands_of_start_scripts_work() {
     let folder = tempfile::tempdir().unwrap();

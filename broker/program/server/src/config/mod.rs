@@ -180,6 +180,9 @@ pub struct ManagementConfig {
     /// Imports do not restrict `guest` with the password `guest` to localhost.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_remote_guest: bool,
+    /// What a single member has found wrong at its start. It is no key of the file.
+    #[serde(skip)]
+    pub console_warnings: Vec<String>,
 }
 
 /// How clients log in.
@@ -294,6 +297,7 @@ impl Default for ManagementConfig {
             definitions: None,
             definitions_user: None,
             allow_remote_guest: false,
+            console_warnings: Vec::new(),
         }
     }
 }

@@ -19,8 +19,11 @@ const LOCK: &str = "LOCK";
 pub const MARKER: &str = "HOLDFAST";
 /// The name of a new marker while it is being written. The file remains only after a crash.
 const FRESH_MARKER: &str = "HOLDFAST.new";
-/// What a directory without data may hold.
-pub const WITHOUT_DATA: [&str; 3] = [LOCK, FRESH_MARKER, "lost+found"];
+/// What a directory without data may hold. Git, macOS and Compose files for RabbitMQ put the hidden files there.
+const WITHOUT_DATA: [&str; 8] =
+    [LOCK, FRESH_MARKER, "lost+found", ".gitkeep", ".gitignore", ".keep", ".DS_Store", ".erlang.cookie"];
+/// The image's mount points for data. Docker copies them into a new volume that is mounted above them.
+const MOUNT_POINTS: [&str; 4] = ["mnesia", "data", "rabbitmq", "kafka"];
 pub(crate) const MARKER_TEXT: &str = "Holdfast data directory, layout 1. Do not change or remove files in it.\n";
 
 pub(crate) const JOURNAL: &str = "journal";
@@ -243,6 +246,21 @@ fn refuse_dev(path: &Path) -> Result<(), Failure> {
     }
 }
 
+/// The name of something in the directory, unless it counts as empty.
+pub fn any_content(path: &Path) -> io::Result<Option<String>> {
+    for entry in std::fs::read_dir(path)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_empty_mount_point = MOUNT_POINTS.contains(&name.as_str())
+            && entry.file_type()?.is_dir()
+            && matches!(any_content(&entry.path()), Ok(None));
+        if !WITHOUT_DATA.contains(&name.as_str()) && !is_empty_mount_point {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
 /// Refuses a directory that has files but no marker, such as a home directory or another program's data.
 fn refuse_foreign(path: &Path) -> Result<(), Failure> {
     match read_marker(path).map_err(|error| unusable(path, "read", &error))? {
@@ -260,12 +278,7 @@ fn refuse_foreign(path: &Path) -> Result<(), Failure> {
         }
         None => {}
     }
-    let entries = std::fs::read_dir(path).map_err(|error| unusable(path, "read", &error))?;
-    let foreign_entry = entries
-        .filter_map(|entry| entry.ok())
-        .map(|entry| entry.file_name().to_string_lossy().into_owned())
-        .find(|name| !WITHOUT_DATA.contains(&name.as_str()));
-    match foreign_entry {
+    match any_content(path).map_err(|error| unusable(path, "read", &error))? {
         None => Ok(()),
         Some(name) => Err(Failure::new(
             ExitKind::Data,
