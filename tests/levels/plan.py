@@ -18,7 +18,8 @@ SPECIAL_RUST = {
 SPECIAL_PYTHON = {
     "tests/lifecycle/test_arm64.py": "make test-arm64",
     "tests/manual/test_tutorials.py": "make test-tutorials",
-    "tests/packaging/test_image.py": "make test-packaging CASE=image",
+    "tests/packaging/test_engines.py": "make test-packaging CASE=test_engines",
+    "tests/packaging/test_image.py": "make test-packaging CASE=test_image",
 }
 # Making and loading the images again would add half a minute to each case.
 E2E = "make e2e-needs e2e-again CASE={}"
