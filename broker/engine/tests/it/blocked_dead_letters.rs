@@ -185,6 +185,23 @@ fn a_dead_letter_that_can_never_fit_holds_up_no_smaller_one() {
 }
 
 #[test]
+fn a_deletion_counts_the_dead_letters_that_it_drops() {
+    for (durable, has_target) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut cluster = Cluster::ready(3);
+        let mut client = cluster.client(0);
+        source(&mut client, &mut cluster, durable, &[strategy("at-least-once")]);
+        if has_target {
+            target(&mut client, &mut cluster, "full", true, &limit(0));
+        }
+        publish(&mut client, &mut cluster, 0..20);
+        assert!(is_not_empty(&delete(&mut cluster.client(1), &mut cluster, "q", true)));
+        let response = delete(&mut client, &mut cluster, "q", false).unwrap_or_else(|| client.method(&mut cluster).1);
+        assert_eq!(response, Method::QueueDeleteOk { message_count: 20 }, "durable: {durable}, target: {has_target}");
+        assert!(cluster.events.iter().any(|event| event.contains("20 of the messages that it gave up may be lost")));
+    }
+}
+
+#[test]
 fn waiting_dead_letters_are_shown_refuse_publishes_and_keep_their_queue() {
     for durable in [true, false] {
         let mut cluster = Cluster::ready(3);

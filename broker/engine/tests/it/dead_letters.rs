@@ -210,7 +210,7 @@ fn a_delete_waits_at_most_five_seconds_for_dead_letters() {
     let mut client = delete_while_a_dead_letter_waits(&mut cluster);
     assert_eq!(client.method_within(&mut cluster, Duration::from_secs(4)), None);
     let answer = client.method_within(&mut cluster, Duration::from_secs(2));
-    assert_eq!(answer, Some(Method::QueueDeleteOk { message_count: 0 }));
+    assert_eq!(answer, Some(Method::QueueDeleteOk { message_count: 1 }));
     assert!(cluster.events.iter().any(|event| event.contains("1 of the messages that it gave up may be lost")));
 }
 
@@ -426,7 +426,7 @@ fn a_delete_sends_the_dead_letters_behind_unroutable_ones() {
     refuse_bad_and_good(&mut client, &mut cluster);
     client.send(&mut cluster, 1, delete("q"));
     cluster.run(Duration::from_secs(4));
-    assert!(client.methods(&mut cluster).contains(&Method::QueueDeleteOk { message_count: 0 }));
+    assert!(client.methods(&mut cluster).contains(&Method::QueueDeleteOk { message_count: BAD as u32 }));
     assert_eq!(client.declare(&mut cluster, "dead"), (GOOD as u32, 0));
 }
 

@@ -62,6 +62,8 @@ impl MachineVersion {
     /// when it decides whether to refuse a client's message. Members ask each other for capacity, and report these
     /// letters.
     pub const WAITING_DEAD_LETTERS: MachineVersion = MachineVersion(9);
+    /// The reply to a queue's deletion counts the dead letters that still waited in it.
+    pub const DELETED_DEAD_LETTERS: MachineVersion = MachineVersion(13);
     /// A member tells the sender of a direct reply whether it has kept the reply.
     pub const CONFIRMED_REPLIES: MachineVersion = MachineVersion(9);
     /// The client ids, wills, retained messages and packet ids of MQTT.

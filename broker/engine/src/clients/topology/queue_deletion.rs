@@ -182,12 +182,13 @@ impl Deleter<'_> {
             }
             return;
         }
-        if letters > 0 && !is_refused && !pending.if_empty {
+        // `letters` leaves out those that have no target queue.
+        let lost = own.unwrap_or(letters);
+        if lost > 0 && !is_refused && !pending.if_empty {
             let text = format!(
-                "queue '{}' is deleted, and {letters} of the messages that it gave up may be lost: the queues of its dead-letter \
-                 exchange have not taken them within {} s",
-                pending.name,
-                LAND_WITHIN.as_millis() / 1000
+                "queue '{}' is deleted, and {lost} of the messages that it gave up may be lost: the queues of its \
+                 dead-letter exchange have not taken them",
+                pending.name
             );
             cx.event(Severity::Warning, text);
         }

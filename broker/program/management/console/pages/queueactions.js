@@ -132,6 +132,8 @@ export function drop(where, queue, kind = "queue") {
     text: [
       use && h("p", {}, h("b", {}, use)),
       h("p", {}, `The ${kind}, its bindings and ${counted(queue.messages ?? 0, "message")} will be gone for good.`),
+      queue.messages_dlx > 0 &&
+        h("p", {}, h("b", {}, `This also deletes ${counted(queue.messages_dlx, "waiting dead letter")}.`)),
       hasDeadLetters &&
         h(
           "p",

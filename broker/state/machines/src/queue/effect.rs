@@ -229,7 +229,7 @@ pub enum QueueReply {
     },
     /// To `DeleteQueue`.
     Deleted {
-        /// Number of ready messages that were deleted with the queue.
+        /// Number of ready messages and waiting dead letters that were deleted with the queue.
         messages: u64,
     },
     /// To `DeleteQueue`: refused, because the queue has consumers.

@@ -615,8 +615,10 @@ impl QueueMachine {
         if if_empty && (stats.ready > 0 || self.counts_dead_letters() && self.dead_letters_of(id) > 0) {
             return QueueReply::NotEmpty;
         }
+        let dead_letters =
+            if self.version >= MachineVersion::DELETED_DEAD_LETTERS { self.dead_letters_of(id) } else { 0 };
         self.remove(id, effects);
-        QueueReply::Deleted { messages: stats.ready }
+        QueueReply::Deleted { messages: stats.ready + dead_letters }
     }
 
     pub(super) fn remove(&mut self, id: QueueId, effects: &mut Vec<QueueEffect>) {
