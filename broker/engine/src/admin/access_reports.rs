@@ -46,6 +46,7 @@ fn without_permissions(meta: &MetaMachine, users: &NameSelector, vhosts: &NameSe
             details: meta.vhost_details(name),
             limits: meta.vhost_limits(name),
             is_traced: meta.is_traced(name),
+            is_protected_from_deletion: meta.is_protected_from_deletion(name),
         });
     let limits = users.iter().map(|name| ((*name).to_owned(), meta.user_limits(name)));
     AccessReport {

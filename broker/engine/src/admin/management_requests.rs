@@ -448,6 +448,13 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
             }
             need_vhost(&vhost).map(|()| MetaCommand::SetVhostDetails { vhost, details })
         }
+        ManagementAction::SetDeletionProtection { .. } if version < MachineVersion::PROTECTED_VHOSTS => {
+            let error = "a vhost can be protected from deletion once all members run this release";
+            Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"))
+        }
+        ManagementAction::SetDeletionProtection { vhost, is_on } => {
+            need_vhost(&vhost).map(|()| MetaCommand::SetDeletionProtection { vhost, is_on })
+        }
         ManagementAction::SetTracing { vhost, is_on } => {
             need_vhost(&vhost).map(|()| MetaCommand::SetTracing { vhost, is_on })
         }

@@ -92,6 +92,10 @@ pub enum ManagementAction {
         vhost: String,
         details: VhostDetails,
     },
+    SetDeletionProtection {
+        vhost: String,
+        is_on: bool,
+    },
     SetTracing {
         vhost: String,
         is_on: bool,
@@ -504,6 +508,7 @@ pub struct VhostReport {
     pub details: VhostDetails,
     pub limits: Limits,
     pub is_traced: bool,
+    pub is_protected_from_deletion: bool,
 }
 
 /// A user's permissions in a virtual host, as regular expressions.

@@ -44,6 +44,8 @@ impl MachineVersion {
     pub const QUOTAS: MachineVersion = MachineVersion(11);
     /// The metadata tell a user or virtual host from a deleted one of the same name ([`crate::meta::AccessEra`]).
     pub const CREATION_ERAS: MachineVersion = MachineVersion(11);
+    /// Adds [`crate::meta::MetaCommand::SetDeletionProtection`].
+    pub const PROTECTED_VHOSTS: MachineVersion = MachineVersion(13);
     /// Users may have SCRAM verifiers ([`crate::meta::StoredPassword`]).
     pub const SCRAM: MachineVersion = MachineVersion(11);
     /// Users may have password hashes of Mosquitto, and the tag that limits them to MQTT.

@@ -445,10 +445,20 @@ class HttpDefinitions(State):
         same([it["limit"] for it in self.tenant.cluster.api("GET", "holdfast", "quotas") if it.get("vhost") == self.tenant.vhost], [1 << 40])
 
 
+class HttpProtection(State):
+    lacks: ClassVar = NO_MESSAGES | {"RestoreVhost": "a copy is a new virtual host, which is often deleted after use"}
+
+    def fill(self) -> None:
+        self.tenant.cluster.api("POST", "vhosts", self.tenant.vhost, "deletion", "protection")
+
+    def check(self) -> None:
+        same(self.tenant.cluster.ask("DELETE", "vhosts", self.tenant.vhost)[0], 412)
+
+
 ALL: tuple[type[State], ...] = (
     *(AmqpMessages, AmqpDelayed, AmqpStreamOffset, Amqp1Messages),
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),
-    *(StompSubscription, ShovelBacklog, Passwords, HttpDefinitions),
+    *(StompSubscription, ShovelBacklog, Passwords, HttpDefinitions, HttpProtection),
 )

@@ -17,7 +17,7 @@ import pika
 import pytest
 
 from cases.promises.logins import BY_SERVICE, LOGINS
-from cases.promises.protocols import ALL, Client, Kafka, Mqtt
+from cases.promises.protocols import ALL, Client, Http, Kafka, Mqtt
 from cases.promises.tenant import Login
 from harness import TIMEOUT
 from harness.brokers import until
@@ -358,3 +358,22 @@ class Audit(EachWay):
         login = self.tenant.user()
         self.allowed(protocol(login), way)
         self.tenant.audited(user=login.user, vhost=login.vhost, outcome="success")
+
+
+@column([Http])
+class ProtectedVhost(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        vhost = "vhosts", self.tenant.vhost
+        protection = *vhost, "deletion", "protection"
+        self.cluster.api("POST", *protection)
+        self.denied(protocol(self.tenant.user(tags="policymaker")), lambda it: it.ask("DELETE", "/".join(protection)))
+        self.cluster.api("PUT", *vhost, body={"description": "this keeps the protection"})
+        self.assertEqual(self.cluster.ask("DELETE", *vhost)[0], 412)
+        exported = [it for it in self.cluster.api("GET", "definitions")["vhosts"] if it["name"] == self.tenant.vhost]
+        self.cluster.api("DELETE", *protection)
+        self.tenant.delete()
+        self.assertEqual(self.cluster.ask("POST", *protection)[0], 404)
+        self.cluster.api("POST", "definitions", body={"vhosts": exported})
+        self.assertEqual(self.cluster.ask("DELETE", *vhost)[0], 412)
+        self.cluster.api("PUT", *vhost, body={"protected_from_deletion": False})

@@ -113,6 +113,8 @@ static COMMANDS: &[Command] = &[
     change("add_vhost VHOST", &["description", "tags", "default-queue-type"]),
     change("update_vhost_metadata VHOST", &["description", "tags", "default-queue-type"]),
     change("delete_vhost VHOST", &[]),
+    change("enable_vhost_protection_from_deletion VHOST", &[]),
+    change("disable_vhost_protection_from_deletion VHOST", &[]),
     change("trace_on", VHOST),
     change("trace_off", VHOST),
     list("list_permissions", VHOST),

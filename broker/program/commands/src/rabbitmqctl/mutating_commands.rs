@@ -62,6 +62,12 @@ pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> 
             api.put(&path, fields.into_iter().collect()).await
         }
         ("delete_vhost", [name]) => api.remove(&format!("vhosts/{}", segment(name))).await,
+        ("enable_vhost_protection_from_deletion", [name]) => {
+            api.call(Method::POST, &format!("vhosts/{}/deletion/protection", segment(name)), None).await.map(drop)
+        }
+        ("disable_vhost_protection_from_deletion", [name]) => {
+            api.remove(&format!("vhosts/{}/deletion/protection", segment(name))).await
+        }
         ("set_permissions", [user, configure, write, read]) => {
             let body = json!({ "configure": configure, "write": write, "read": read });
             api.put(&format!("permissions/{vhost}/{}", segment(user)), body).await

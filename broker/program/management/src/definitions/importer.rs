@@ -27,6 +27,7 @@ use crate::settings::global_parameters::INTERNAL_ID;
 use crate::settings::parameters::of_link;
 use crate::settings::policies::PolicyBody;
 use crate::streams::topic_config;
+use crate::users::deletion_protection;
 use crate::users::inline_permissions::UserExtras;
 use crate::users::limits_and_topic_permissions::details_from;
 use crate::users::vhosts_users_permissions::UserBody;
@@ -327,6 +328,7 @@ impl Import {
         if let Some(details) = details.filter(|details| *details != described) {
             changes.push(ManagementAction::SetVhostDetails { vhost: vhost.clone(), details });
         }
+        changes.extend(deletion_protection::change(&vhost, object, known)?);
         let is_on = amqp_table_json::boolean(object, "tracing")?;
         if !object["tracing"].is_null() && is_on != known.is_some_and(|known| known.is_traced) {
             changes.push(ManagementAction::SetTracing { vhost, is_on });

@@ -18,6 +18,7 @@ use crate::request_guards::authentication::{Administrator, Caller, LoggedIn};
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::{QueryParams, list};
+use crate::users::deletion_protection;
 use crate::{ApiResult, Management, Shared, done, parse, put as answer_put};
 
 const CONNECTIONS: &str = "max-connections";
@@ -304,10 +305,15 @@ pub(crate) fn vhost_json(vhost: &VhostReport) -> Json {
     let VhostDetails { description, tags, default_queue_type } = &vhost.details;
     let kind = default_queue_type.map_or(QueueType::UNDEFINED, QueueType::name);
     let metadata = json!({ "description": description, "tags": tags, "default_queue_type": kind });
-    json!({
+    let mut shown = json!({
         "name": vhost.name, "description": description, "tags": tags, "metadata": metadata, "tracing": vhost.is_traced,
         "default_queue_type": kind,
-    })
+    });
+    if vhost.is_protected_from_deletion {
+        shown[deletion_protection::FIELD] = json!(true);
+        shown["metadata"][deletion_protection::FIELD] = json!(true);
+    }
+    shown
 }
 
 /// Reads the description, tags and default queue type of a virtual host, from the body of a `PUT` or from definitions.

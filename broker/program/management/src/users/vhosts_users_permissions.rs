@@ -26,6 +26,7 @@ use crate::responses::errors::Refusal;
 use crate::responses::field_selection::whole;
 use crate::responses::pagination::{QueryParams, list, one};
 use crate::topology::queues::{stats_json, write_lengths};
+use crate::users::deletion_protection;
 use crate::users::inline_permissions::UserExtras;
 use crate::users::limits_and_topic_permissions::{details_from, limits_json, vhost_json};
 use crate::users::passwords::{PasswordFields, exported};
@@ -120,7 +121,9 @@ async fn put_vhost(
 ) -> ApiResult {
     let body: Json = parse(&body)?;
     let details = details_from(&body)?;
-    let was_there = management.vhost(&name).await?.is_some();
+    let known = management.vhost(&name).await?;
+    let protection = deletion_protection::change(&name, &body, known.as_ref())?;
+    let was_there = known.is_some();
     if !was_there {
         management.change(ManagementAction::PutVhost { name: name.clone() }).await?;
         // An administrator with a certificate or with scopes is not a stored user.
@@ -133,12 +136,20 @@ async fn put_vhost(
     }
     management.describe_vhost(name.clone(), details).await?;
     management.set_tracing(name, &body).await?;
+    if let Some(change) = protection {
+        management.change(change).await?;
+    }
     put(was_there)
 }
 
 async fn delete_vhost(State(management): Shared, _: Administrator, Path(name): Path<String>) -> ApiResult {
-    management.change(ManagementAction::DeleteVhost { name }).await?;
-    done()
+    let Err(refusal) = management.change(ManagementAction::DeleteVhost { name: name.clone() }).await else {
+        return done();
+    };
+    if !refusal.is_temporary() && management.vhost(&name).await?.is_some_and(|it| it.is_protected_from_deletion) {
+        return Err(Refusal::new(StatusCode::PRECONDITION_FAILED, "precondition_failed", refusal.reason()));
+    }
+    Err(refusal)
 }
 
 /// A user as RabbitMQ lists and exports it, with its own limits. `limits` is in the order of the users'

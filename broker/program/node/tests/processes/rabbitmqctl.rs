@@ -83,6 +83,9 @@ async fn rabbitmqctl_manages_users_vhosts_permissions_and_policies() {
     let (code, said) = ctl.run(&["purge_queue", "none"]);
     assert!(code == 70 && said.contains("no queue 'none'"), "{said}");
     ctl.says(&["-q", "delete_user", "orders"], "");
+    ctl.says(&["-q", "enable_vhost_protection_from_deletion", "shop"], "");
+    ctl.fails(&["delete_vhost", "shop"], 70, "is protected from deletion");
+    ctl.says(&["-q", "disable_vhost_protection_from_deletion", "shop"], "");
     ctl.says(&["-q", "delete_vhost", "shop"], "");
     ctl.says(&["-s", "list_vhosts"], "/\n");
     let (code, said) = ctl.run(&["help"]);

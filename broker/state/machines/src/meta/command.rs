@@ -357,6 +357,8 @@ pub enum MetaCommand {
     Mqtt { id: ClientId, holder: SessionId, command: SessionCommand },
     /// Starts or stops the tracing of a virtual host's messages.
     SetTracing { vhost: String, is_on: bool },
+    /// While it is on, `DeleteVhost` is refused. Used from [`MachineVersion::PROTECTED_VHOSTS`] on.
+    SetDeletionProtection { vhost: String, is_on: bool },
     /// Changes what the cluster knows of its archive. Used from [`MachineVersion::ARCHIVE`] on.
     Archive { command: ArchiveCommand },
     /// Changes the parameters of shovels and federation. Used from [`MachineVersion::LINKS`] on.
@@ -426,6 +428,7 @@ codec_enum!(MetaCommand, "metadata command" {
     96 => SetGlobalParameter { name, value },
     97 => ClearGlobalParameter { name },
     98 => SetTracing { vhost, is_on },
+    99 => SetDeletionProtection { vhost, is_on },
     105 => Mqtt { id, holder, command },
     110 => Archive { command },
     120 => Links { command },

@@ -62,6 +62,8 @@ const SNAPSHOT_WITH_ACCOUNTS: u8 = 14;
 const SNAPSHOT_WITH_STREAM_RESTORES: u8 = 15;
 /// The snapshot format that adds [`MetaMachine::full_members`]. It is only written if there are any.
 const SNAPSHOT_WITH_FULL_MEMBERS: u8 = 16;
+/// The snapshot format that adds the virtual hosts with deletion protection. It is only written if there are any.
+const SNAPSHOT_WITH_PROTECTED_VHOSTS: u8 = 17;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -100,6 +102,7 @@ pub struct MetaMachine {
     pub(super) ancestors: Vec<String>,
     /// The virtual hosts whose messages are traced.
     pub(super) traced: BTreeSet<String>,
+    pub(super) protected_vhosts: BTreeSet<String>,
     pub(super) archive: ArchiveRecord,
     pub(super) links: Links,
     pub(super) topic_settings: BTreeMap<QueueId, TopicSettings>,
@@ -238,7 +241,10 @@ impl MetaMachine {
             }
             MetaCommand::RaiseVersion { version } => self.raise_version(version, changes),
             MetaCommand::PutVhost { name } => self.put_vhost(&name, changes),
-            MetaCommand::DeleteVhost { name } => self.delete_vhost(&name, changes),
+            MetaCommand::DeleteVhost { name } => {
+                self.check_vhost_deletion(&name)?;
+                self.delete_vhost(&name, changes)
+            }
             MetaCommand::PutUser { user } => self.put_user(user, changes),
             MetaCommand::DeleteUser { name } => self.delete_user(&name, changes),
             MetaCommand::SetPermissions { vhost, user, configure, write, read } => {
@@ -302,6 +308,7 @@ impl MetaMachine {
             }
             MetaCommand::Mqtt { id, holder, command } => self.run_mqtt(id, holder, command, changes),
             MetaCommand::SetTracing { vhost, is_on } => self.set_tracing(&vhost, is_on),
+            MetaCommand::SetDeletionProtection { vhost, is_on } => self.set_deletion_protection(vhost, is_on),
             MetaCommand::Archive { command } => self.run_archive(command),
             MetaCommand::Links { command } => self.run_links(command),
             MetaCommand::CreateSuperStream { new, silent } => self.create_super_stream(meta, &new, &silent, changes),
@@ -369,6 +376,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if !self.protected_vhosts.is_empty() => SNAPSHOT_WITH_PROTECTED_VHOSTS,
             true if !self.full_members.is_empty() => SNAPSHOT_WITH_FULL_MEMBERS,
             true if !self.stream_restores.is_empty() => SNAPSHOT_WITH_STREAM_RESTORES,
             true if self.accounts.has_holders() => SNAPSHOT_WITH_ACCOUNTS,
@@ -428,11 +436,14 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_FULL_MEMBERS {
                 self.full_members.encode(out);
             }
+            if format >= SNAPSHOT_WITH_PROTECTED_VHOSTS {
+                self.protected_vhosts.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_FULL_MEMBERS, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_PROTECTED_VHOSTS, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { outgrown, ..MetaMachine::decode_state(version, input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -476,6 +487,9 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_FULL_MEMBERS {
                 machine.full_members = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_PROTECTED_VHOSTS {
+                machine.protected_vhosts = Codec::decode(input)?;
             }
             Ok(machine)
         })

@@ -8,6 +8,7 @@
 //! | `internal_queues` | the table of what may be done with the broker's own queues |
 //! | `memory_accounting`, `memory_budget` | who has created what, and how much memory all of it may take |
 //! | `delete_tenant_objects` | deletes all that one owner has |
+//! | `deletion_protection` | virtual hosts that cannot be deleted |
 //! | `transient_queue_index` | an index of transient queues |
 //! | `refuse_publishes_before_delete` | queues that are closed to publishers |
 //! | `delayed_exchanges` | exchanges that delay messages |
@@ -16,6 +17,7 @@
 
 pub(super) mod delayed_exchanges;
 pub(super) mod delete_tenant_objects;
+pub(super) mod deletion_protection;
 pub(super) mod internal_queues;
 pub(super) mod memory_accounting;
 pub(super) mod memory_budget;

@@ -94,6 +94,7 @@ impl MetaMachine {
         }
         self.tenants.vhost_deleted(name);
         self.traced.remove(name);
+        self.protected_vhosts.remove(name);
         self.links.vhost_deleted(name);
         self.mqtt.vhost_deleted(name);
         self.accounts.vhost_deleted(name);
