@@ -4,12 +4,14 @@ import base64
 import contextlib
 import dataclasses
 import fcntl
+import http.client
 import json
 import os
 import re
 import shlex
 import shutil
 import signal
+import ssl
 import subprocess
 import tempfile
 import time
@@ -220,6 +222,17 @@ class Holdfast(Broker):
         member = self.members()[at]
         addresses = {name: member[name] for name in ("amqp", "kafka", "management")} | member.get("listeners", {})
         return {name: int(address.rpartition(":")[2]) for name, address in addresses.items()}
+
+    def ask_admin(self, method: str, path: str, body: Any = None, *, has_certificate: bool = True) -> tuple[int, str]:
+        """Returns the status and the text of a response of the admin API."""
+        files = json.loads(self.described.read_text())["tls"]
+        tls = ssl.create_default_context(cafile=files["ca"])
+        if has_certificate:
+            tls.load_cert_chain(files["cert"], files["key"])
+        with contextlib.closing(http.client.HTTPSConnection(self.members()[self.member]["admin"], timeout=PATIENCE, context=tls)) as connection:
+            connection.request(method, path, None if body is None else json.dumps(body))
+            response = connection.getresponse()
+            return response.status, response.read().decode()
 
     def logs(self) -> list[Path]:
         return [self.log, *self.described.parent.glob("*/*.log")]

@@ -4,9 +4,12 @@ A cell tries every way that its protocol has to the guard. It also tries each wi
 any other reason cannot pass.
 """
 
+import base64
 import contextlib
 import dataclasses
+import http.client
 import re
+import ssl
 import unittest
 import uuid
 from collections.abc import Callable
@@ -377,3 +380,18 @@ class ProtectedVhost(Guard):
         self.cluster.api("POST", "definitions", body={"vhosts": exported})
         self.assertEqual(self.cluster.ask("DELETE", *vhost)[0], 412)
         self.cluster.api("PUT", *vhost, body={"protected_from_deletion": False})
+
+
+@column([Http])
+class Reload(Guard):
+    """It needs the certificate of the admin API. An administrator's password is not enough."""
+
+    def cell(self, _: type[Client]) -> None:
+        self.prepare()
+        for port in "management", "http":
+            with contextlib.closing(http.client.HTTPConnection(self.cluster.members()[0][port], timeout=TIMEOUT)) as connection:
+                connection.request("POST", "/v1/reload", headers={"authorization": f"Basic {base64.b64encode(b'guest:guest').decode()}"})
+                self.assertIn(connection.getresponse().status, (404, 405))
+        self.assertRaises((ssl.SSLError, ConnectionError), self.cluster.ask_admin, "POST", "/v1/reload", has_certificate=False)
+        self.assertEqual(self.cluster.ask_admin("POST", "/v1/reload")[0], 200)
+        self.tenant.audited(object="/v1/reload", outcome="success")
