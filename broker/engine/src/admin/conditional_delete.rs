@@ -7,6 +7,7 @@ use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::MetaCommand;
 use holdfast_machines::queue::{QueueCommand, QueueReply};
 
+use crate::admin::requests::refusal_of_metadata;
 use crate::admin::scatter_gather::need_leader;
 use crate::admin::{AdminError, AdminErrorKind};
 use crate::api::refused;
@@ -17,6 +18,17 @@ use crate::member::Member;
 use crate::peer_protocol::raft_group_ids::group_of;
 
 impl Member {
+    /// The operator deletes a virtual host by closing it, and then deleting its queues one by one. That breaks no
+    /// topic, but must not empty a virtual host that is protected.
+    pub(super) fn check_queue_deletion(&self, vhost: &str, name: &str) -> Result<(), AdminError> {
+        let Some(meta) = self.cluster.metadata() else { return Ok(()) };
+        let checked = match self.clients.publishers.is_vhost_closed(vhost, &self.cx) {
+            true => meta.check_vhost_deletion(vhost),
+            false => meta.check_queue_deletion(vhost, name),
+        };
+        checked.map_err(refusal_of_metadata)
+    }
+
     pub(super) fn delete_queue_if(
         &mut self,
         request: AdminRequestId,
@@ -31,6 +43,7 @@ impl Member {
             let error = format!("there is no queue '{name}' in vhost '{vhost}'");
             return Err(refused(AdminErrorKind::NotFound, error, "GET /v1/queues lists them"));
         };
+        self.check_queue_deletion(vhost, name)?;
         need_leader(meta, queue, &self.cluster.replicas, &self.cluster.leaders)?;
         self.cluster.admin_requests.expect_response(request, &self.cx);
         let command = QueueCommand::DeleteQueue { queue, if_unused, if_empty };

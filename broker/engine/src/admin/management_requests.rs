@@ -15,6 +15,7 @@ use crate::admin::access_reports::{access_of, access_report};
 use crate::admin::authorize_queue_access::QueueAccess;
 use crate::admin::list_runtime_parameters::listed_link_parameters;
 use crate::admin::match_imported_bindings::as_declared;
+use crate::admin::queue_and_policy_reports::queue_deletion;
 use crate::admin::scatter_gather::{
     ExchangeCounts, GatherPurpose, details_of, has_detailed_reports, need_leader, queue_details, queue_names_in,
     queues_in, vhost_totals,
@@ -310,6 +311,9 @@ impl Member {
             }
             ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty } => {
                 return self.delete_queue_if(request, &vhost, &name, if_unused, if_empty).map(|()| None);
+            }
+            ManagementAction::ForceDeleteQueue { vhost, name } => {
+                queue_deletion(&vhost, &name, self.cluster.metadata())?
             }
             ManagementAction::CloseQueues(order) => {
                 if self.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::CLOSED_QUEUES) {

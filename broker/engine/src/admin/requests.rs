@@ -461,6 +461,7 @@ impl Member {
                 .recover_queues(request, scope, plan_hash, &self.placement, &mut self.cluster, &mut self.cx)
                 .map(|()| None),
             AdminAction::DeleteQueue { vhost, name } => {
+                self.check_queue_deletion(&vhost, &name)?;
                 let command = queue_deletion(&vhost, &name, self.cluster.metadata())?;
                 self.cluster.ask_for_admin(request, Some(request), command, &self.cx).map(|()| None)
             }

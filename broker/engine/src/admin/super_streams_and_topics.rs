@@ -61,28 +61,28 @@ pub(super) fn put_topic(
     let mut change = planned.into_inner();
     if let MetaCommand::Topics { command, silent } = &mut change {
         *silent = cluster.member_view().silent_members();
-        match command {
-            TopicCommand::Create { new, .. } => check_capacity(new, 0, meta, &mut cluster.alarms, cx)?,
-            TopicCommand::Grow { to, from, .. } => check_capacity(to, *from as usize, meta, &mut cluster.alarms, cx)?,
-            _ => {}
+        if let Some(topic) = command.resulting_topic() {
+            check_capacity(topic, meta, &mut cluster.alarms, cx)?;
         }
     }
     charged(change, Some(user), Some(meta), &mut cluster.alarms, cx).map_err(|refusal| bad(refusal.text))
 }
 
-/// Checks that the cluster has capacity for the partitions from number `from` on.
+/// Checks that the cluster has capacity for the partitions that do not exist yet.
 fn check_capacity(
     new: &NewSuperStream,
-    from: usize,
     meta: &MetaMachine,
     alarms: &mut AlarmState,
     cx: &mut Cx,
 ) -> Result<(), AdminError> {
-    let added = new.count() - from;
-    if let Some(why) = cx.config.budgets.queues.reached_after(meta, added as u64 - 1) {
+    let missing = meta.missing_partitions(new);
+    let added = missing.len();
+    if added > 0
+        && let Some(why) = cx.config.budgets.queues.reached_after(meta, added as u64 - 1)
+    {
         return Err(refused(AdminErrorKind::BadRequest, format!("there is no room for {added} partitions"), &why));
     }
-    for (_, name) in new.streams().skip(from) {
+    for name in missing {
         check_capacity_for_queue(&new.vhost, &name, true, Some(meta), alarms, cx)
             .map_err(|refusal| bad(refusal.text))?;
     }
@@ -125,7 +125,7 @@ pub(super) fn create_super_stream(
         gate.admit(Operation::Declare, Resource::Name(&name))?;
         gate.admit(Operation::BindTo, Resource::Name(&name))?;
     }
-    check_capacity(&new, 0, meta, alarms, cx)?;
+    check_capacity(&new, meta, alarms, cx)?;
     charged(MetaCommand::CreateSuperStream { new, silent }, Some(user), metadata, alarms, cx)
         .map_err(|refusal| bad(refusal.text))
 }

@@ -132,6 +132,11 @@ pub enum ManagementAction {
         name: String,
         config: BTreeMap<String, String>,
     },
+    /// Deletes a queue through the metadata, even if it is a partition of a Kafka topic.
+    ForceDeleteQueue {
+        vhost: String,
+        name: String,
+    },
     /// Deletes a super stream with its partitions, if `user` may delete each part.
     DeleteSuperStream {
         user: Identity,

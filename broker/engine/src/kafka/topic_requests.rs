@@ -26,17 +26,16 @@ pub(super) struct PendingTopicRequest {
 
 /// Checks that the cluster has capacity for a command's partitions, besides the `planned` ones of the same request.
 fn check_capacity(command: &TopicCommand, planned: &mut u64, context: &mut RequestContext<'_>) -> Result<(), String> {
-    let (new, from) = match command {
-        TopicCommand::Create { new, .. } => (new, 0),
-        TopicCommand::Grow { to, from, .. } => (to, *from as usize),
-        _ => return Ok(()),
-    };
     let RequestContext { cluster, cx, .. } = context;
-    let total = *planned + (new.count() - from) as u64;
-    if let Some(why) = cluster.metadata().and_then(|meta| cx.config.budgets.queues.reached_after(meta, total - 1)) {
+    let Some((new, meta)) = command.resulting_topic().zip(cluster.metadata()) else { return Ok(()) };
+    let missing = meta.missing_partitions(new);
+    let total = *planned + missing.len() as u64;
+    if !missing.is_empty()
+        && let Some(why) = cx.config.budgets.queues.reached_after(meta, total - 1)
+    {
         return Err(why);
     }
-    for (_, name) in new.streams().skip(from) {
+    for name in missing {
         check_capacity_for_queue(&new.vhost, &name, true, cluster.replicas.metadata(), &mut cluster.alarms, cx)
             .map_err(|refusal| refusal.text)?;
     }
@@ -83,7 +82,7 @@ impl PendingTopicRequest {
             for Pending { item, mut command } in std::mem::take(&mut self.changes.pending) {
                 if let MetaCommand::Topics { command, silent } = &mut command {
                     *silent = context.cluster.member_view().silent_members();
-                    if let (Request::Metadata(_), TopicCommand::Create { new, .. }) = (&self.request, &*command) {
+                    if let (Request::Metadata(_), Some(new)) = (&self.request, command.resulting_topic()) {
                         self.created.push((item, new.name.clone()));
                     }
                     if let Err(why) = check_capacity(command, &mut planned, context) {

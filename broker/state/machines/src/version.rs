@@ -117,6 +117,8 @@ impl MachineVersion {
     pub const RESTORED_STREAMS: MachineVersion = MachineVersion(11);
     /// Kafka's `LogAppendTime`, reassignments, and the sizes of partitions.
     pub const KAFKA_TOOLS: MachineVersion = MachineVersion(11);
+    /// Adds [`crate::meta::TopicCommand::Repair`]. Freeing a user's queues spares the partitions of others' topics.
+    pub const WHOLE_TOPICS: MachineVersion = MachineVersion(13);
     /// The queue of Kafka's groups does not count towards `max-queues`.
     pub const UNCOUNTED_GROUPS_QUEUE: MachineVersion = MachineVersion(11);
     /// A canary also has a stream and an MQTT session's queue, which the canaries of earlier members would delete.

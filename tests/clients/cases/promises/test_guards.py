@@ -20,7 +20,7 @@ import pika
 import pytest
 
 from cases.promises.logins import BY_SERVICE, LOGINS
-from cases.promises.protocols import ALL, Client, Http, Kafka, Mqtt
+from cases.promises.protocols import ALL, Amqp, Amqp1, Client, Http, Kafka, Mqtt
 from cases.promises.tenant import Login
 from harness import TIMEOUT
 from harness.brokers import until
@@ -172,6 +172,17 @@ class InternalQueues(Guard):
                     self.assertIsNotNone(self.tenant.ready(queue))
                     (self.allowed if way.__name__ in allows else self.refused)(protocol(login, queue), way)
             self.allowed(protocol(login), way)
+
+
+@column([Amqp, Amqp1, Http])
+class Partition(Guard):
+    """The protocols that have a request to delete a queue."""
+
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        self.cluster.api("PUT", "holdfast", "topics", self.tenant.vhost, "t", body={"partitions": 2})
+        self.refused(protocol(self.tenant.user(), "t#0"), lambda it: it.delete())
+        self.allowed(protocol(self.tenant.user(), "log"), lambda it: it.delete())
 
 
 class Revocation(Guard):

@@ -116,8 +116,10 @@ impl Clients {
                 queue_declare_and_purge::purge(conn, channel, queue, &mut self.commands, cluster)
             }
             Call::DeleteQueue { if_unused, if_empty, .. } => {
-                match gate?.queue_of(&call) {
+                let gate = gate?;
+                match gate.queue_of(&call) {
                     Ok(queue) => {
+                        gate.meta.check_queue_deletion(gate.vhost(), queue.name).map_err(refusal_of)?;
                         let pending = PendingDelete { if_unused, if_empty, ..PendingDelete::of(queue, cluster, cx) };
                         self.deleter().delete_once_stored(conn, channel, pending.into(), cluster);
                     }

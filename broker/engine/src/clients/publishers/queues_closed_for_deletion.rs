@@ -67,6 +67,11 @@ impl Publishers {
         }
     }
 
+    /// Whether the whole virtual host is about to be deleted.
+    pub(crate) fn is_vhost_closed(&self, vhost: &str, cx: &Cx) -> bool {
+        self.closures.0.get(vhost).is_some_and(|(order, until)| order.all && cx.now < *until)
+    }
+
     /// Why a publish is rejected, if one of its queues is closed.
     pub(crate) fn closed_target(&self, targets: &[PublishTarget], cluster: &Cluster, cx: &Cx) -> Option<String> {
         if self.closures.0.is_empty() {

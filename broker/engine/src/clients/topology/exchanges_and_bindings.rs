@@ -60,6 +60,7 @@ pub(in crate::clients) fn admit(call: Call, gate: ClientGate<'_>) -> Result<Perm
         }
         Call::UnbindQueue { queue, exchange, routing_key, arguments } => {
             let binding = binding(&exchange, to_queue(queue), routing_key, &arguments, gate)?;
+            gate.meta.check_unbinding(&vhost, &binding).map_err(refusal_of)?;
             MetaCommand::Unbind { vhost, binding, session }
         }
         _ => return Err(Refusal::new(ReplyCode::InternalError, "not a topology call")),

@@ -131,6 +131,8 @@ export function drop(where, queue, kind = "queue") {
     title: `Delete ${queue.name}?`,
     text: [
       use && h("p", {}, h("b", {}, use)),
+      queue.partition !== undefined &&
+        h("p", {}, h("b", {}, `It is partition ${queue.partition} of a topic or super stream, whose clients need it.`)),
       h("p", {}, `The ${kind}, its bindings and ${counted(queue.messages ?? 0, "message")} will be gone for good.`),
       queue.messages_dlx > 0 &&
         h("p", {}, h("b", {}, `This also deletes ${counted(queue.messages_dlx, "waiting dead letter")}.`)),

@@ -106,12 +106,13 @@ async fn delete_queue(
     Path((vhost, name)): Path<(String, String)>,
     RawQuery(query): RawQuery,
 ) -> CallResult<calls::DeleteQueue> {
-    let (mut if_unused, mut if_empty) = (false, false);
+    let (mut if_unused, mut if_empty, mut is_forced) = (false, false, false);
     for condition in query.iter().flat_map(|query| query.split('&')) {
         match condition {
             "if-unused=true" => if_unused = true,
             "if-empty=true" => if_empty = true,
-            "" | "if-unused=false" | "if-empty=false" => {}
+            "force=true" => is_forced = true,
+            "" | "force=false" | "if-unused=false" | "if-empty=false" => {}
             other => {
                 let (error, hint) = (format!("cannot read the query `{other}`"), "write ?if-empty=true&if-unused=true");
                 return Err(Refusal::new(AdminErrorKind::BadRequest, error, hint));
@@ -119,7 +120,12 @@ async fn delete_queue(
         }
     }
     let action = match if_unused || if_empty {
+        true if is_forced => {
+            let (error, hint) = ("a forced deletion cannot have a condition", "leave out `force`, or the condition");
+            return Err(Refusal::new(AdminErrorKind::BadRequest, error, hint));
+        }
         true => AdminAction::Manage(ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty }),
+        false if is_forced => AdminAction::Manage(ManagementAction::ForceDeleteQueue { vhost, name }),
         false => AdminAction::DeleteQueue { vhost, name },
     };
     admin.ask(&headers, action).await?;

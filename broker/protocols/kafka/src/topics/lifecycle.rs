@@ -22,7 +22,7 @@ pub struct RequestedTopic {
     pub settings: TopicSettings,
 }
 
-fn checked_count(count: i32) -> Result<u32, Failure> {
+pub(super) fn checked_count(count: i32) -> Result<u32, Failure> {
     match (1..=MAX_PARTITIONS as i32).contains(&count) {
         true => Ok(count as u32),
         false => Err(Code::INVALID_PARTITIONS.because(format!("a topic has 1 to {MAX_PARTITIONS} partitions"))),
@@ -66,6 +66,16 @@ impl View<'_> {
             partitions: Partitions::OfTopic { count: checked_count(count)? },
             arguments,
         };
+        if self.has_only_exchanges(&new) {
+            self.meta.check_repair(&new).map_err(|refusal| Code::INVALID_TOPIC_EXCEPTION.because(refusal.text))?;
+            return Ok(permit.covering(wrapped(TopicCommand::Repair { to: new, settings })));
+        }
+        if self.broken_topic(name).is_some() {
+            return Err(Code::INVALID_TOPIC_EXCEPTION.because(format!(
+                "topic '{name}' has lost its exchange or bindings: repair it with \
+                 PUT /api/holdfast/topics/VHOST/{name}, or delete its streams"
+            )));
+        }
         // The names of its exchange and its streams may be in use over AMQP.
         self.meta.check_super_stream(&new).map_err(|refusal| Code::INVALID_TOPIC_EXCEPTION.because(refusal.text))?;
         Ok(permit.covering(wrapped(TopicCommand::Create { new, settings })))
@@ -77,6 +87,9 @@ impl View<'_> {
     /// # Errors
     /// What a Kafka client would be told.
     pub fn creation_or_change(&self, name: &str, shape: RequestedTopic) -> Plan {
+        if let Some(broken) = self.broken_topic(name).filter(|_| shape.replicas.is_none()) {
+            return self.repair(broken, shape.partitions);
+        }
         let Some(topic) = self.topic(name) else { return self.creation(name, shape) };
         let present = topic.partitions.len() as i32;
         let count = shape.partitions.unwrap_or(present);
@@ -125,8 +138,11 @@ impl View<'_> {
         CreateTopicsResponse { throttle_ms: 0, topics: request.topics.iter().enumerate().map(create).collect() }
     }
 
-    /// The command that adds partitions. They get the arguments and settings of the first one.
+    /// The command that adds partitions, also lost ones. They get the arguments and settings of the first one.
     fn growth(&self, Growth { name, count, .. }: &Growth) -> Plan {
+        if let Some(broken) = self.broken_topic(name) {
+            return self.repair(broken, Some(*count));
+        }
         self.configurable(name)?.and_then(|topic| self.growth_of(&topic, *count))
     }
 

@@ -5,6 +5,7 @@
 //! | `topic_lookup` | which streams make a topic |
 //! | `metadata` | Metadata, DescribeCluster and FindCoordinator |
 //! | `lifecycle` | creating, growing and deleting topics |
+//! | `repair` | topics that have lost some of their parts |
 //! | `config_keys`, `config_requests` | the settings that exist; the requests that read and change them |
 //! | `defaults` | what a new topic gets |
 //! | `reported_replicas` | the replication factor that clients see; reassignments |
@@ -16,6 +17,7 @@ mod defaults;
 mod lifecycle;
 mod metadata;
 mod metadata_changes;
+mod repair;
 mod reported_replicas;
 mod topic_lookup;
 

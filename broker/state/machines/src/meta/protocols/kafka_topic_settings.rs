@@ -86,6 +86,11 @@ pub enum TopicCommand {
         from: u32,
         like: QueueId,
     },
+    /// Adds whatever the topic lacks. New partitions get `settings`. Needs [`crate::MachineVersion::WHOLE_TOPICS`].
+    Repair {
+        to: NewSuperStream,
+        settings: TopicSettings,
+    },
     /// Changes the settings of streams. `None` removes one. With `replaces`, all others are removed too.
     Configure {
         streams: Vec<QueueId>,
@@ -112,11 +117,20 @@ codec_enum!(TopicCommand, "topic command" {
     2 => Grow { to, from, like },
     3 => Configure { streams, replaces, changes },
     4 => DeclareGroups { vhost },
+    5 => Repair { to, settings },
     10 => ShowReplicas { factors },
     11 => Restore { target, command },
 });
 
 impl TopicCommand {
+    /// The topic as it will be, if the command creates partitions.
+    pub fn resulting_topic(&self) -> Option<&NewSuperStream> {
+        match self {
+            Self::Create { new: to, .. } | Self::Grow { to, .. } | Self::Repair { to, .. } => Some(to),
+            _ => None,
+        }
+    }
+
     /// Gives the streams these settings, and no others.
     pub fn replacing(streams: Vec<QueueId>, settings: TopicSettings) -> TopicCommand {
         let changes = settings.values.into_iter().map(|(name, value)| (name, Some(value))).collect();
@@ -202,8 +216,9 @@ impl MetaMachine {
                 return Err(Refusal { code: EXISTS, text: format!("Topic '{}' already exists.", new.name) });
             }
             TopicCommand::Create { new, settings } => {
+                let added = self.missing_partitions(&new);
                 self.create_super_stream(meta, &new, silent, changes)?;
-                self.configure_partitions(&new, 0, &settings);
+                self.configure_partitions(&new.vhost, &added, &settings);
             }
             TopicCommand::Grow { to, from, like } => {
                 if !self.partitions_of(&to.vhost, &to.name).contains(&like) {
@@ -211,10 +226,12 @@ impl MetaMachine {
                 }
                 self.check_partitions(&to, from as usize)?;
                 let sources = self.exchanges_of_super_stream(&to.vhost, &to.name);
-                self.declare_partitions(meta, &to, from as usize, silent, changes)?;
+                let added = self.missing_partitions(&to);
+                self.declare_partitions(meta, &to, silent, changes)?;
                 sources.iter().try_for_each(|source| self.bind_partitions(&to, from as usize, source))?;
-                self.configure_partitions(&to, from as usize, &self.topic_settings(like).clone());
+                self.configure_partitions(&to.vhost, &added, &self.topic_settings(like).clone());
             }
+            TopicCommand::Repair { to, settings } => self.repair_topic(meta, &to, &settings, silent, changes)?,
             TopicCommand::Configure { streams, replaces, changes: edits } => {
                 for stream in streams {
                     let mut values = self.topic_settings(stream).values.clone();
@@ -246,9 +263,9 @@ impl MetaMachine {
         Ok(MetaReply::Done)
     }
 
-    fn configure_partitions(&mut self, of: &NewSuperStream, from: usize, settings: &TopicSettings) {
-        for (_, name) in of.streams().skip(from) {
-            if let Some(&stream) = self.vhost(&of.vhost).and_then(|vhost| vhost.queues.get(&name)) {
+    pub(in crate::meta) fn configure_partitions(&mut self, vhost: &str, streams: &[String], settings: &TopicSettings) {
+        for name in streams {
+            if let Some(&stream) = self.vhost(vhost).and_then(|vhost| vhost.queues.get(name)) {
                 self.set_topic_settings(stream, settings.clone());
             }
         }

@@ -8,6 +8,7 @@ use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::replies_and_changes::{Change, MetaReply};
 use crate::meta::{InternalQueue, TopologyBudget};
 use crate::tenant_memory_accounts::{MemoryAccounts, Owner};
+use crate::version::MachineVersion;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetaMemoryKind {
@@ -54,7 +55,18 @@ impl MetaMachine {
         if kind == MetaMemoryKind::MqttSessions {
             self.free_mqtt_sessions(|id, session| is_meant(session.owner(id)));
         }
-        let objects = self.accounts().filter(|(owner, object, _)| is_meant(*owner) && kind_of(object) == kind);
+        // A user owns the partitions that it has added to another's topic.
+        let is_needed = |object: &Destination| match object {
+            Destination::Queue { name } if self.version >= MachineVersion::WHOLE_TOPICS => {
+                self.topic_that_needs(vhost, name).is_some_and(|topic| {
+                    !is_meant(self.owner_of(vhost, &Destination::Exchange { name: topic.to_owned() }))
+                })
+            }
+            _ => false,
+        };
+        let objects = self
+            .accounts()
+            .filter(|(owner, object, _)| is_meant(*owner) && kind_of(object) == kind && !is_needed(object));
         for object in objects.map(|(_, object, _)| object.clone()).collect::<Vec<_>>() {
             match object {
                 // A built-in exchange is refused, and stays.

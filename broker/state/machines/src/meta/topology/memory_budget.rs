@@ -130,6 +130,10 @@ impl MetaMachine {
             MetaCommand::Topics { command: TopicCommand::Grow { to, from, .. }, .. } => {
                 (&to.vhost, cost_of_partitions(to, *from))
             }
+            MetaCommand::Topics { command: TopicCommand::Repair { to, .. }, .. } => {
+                let existing = to.count() - self.missing_partitions(to).len();
+                (&to.vhost, cost_of_partitions(to, existing as u32))
+            }
             _ => return Ok(()),
         };
         self.check_cost(Owner { vhost, user }, cost, *budget)

@@ -13,6 +13,8 @@
 //! | `refuse_publishes_before_delete` | queues that are closed to publishers |
 //! | `delayed_exchanges` | exchanges that delay messages |
 //! | `super_streams` | partitioned streams |
+//! | `partition_guard` | keeps the partitions of a Kafka topic together |
+//! | `topic_repair` | recreates the lost parts of a topic |
 //! | `message_tracing` | message tracing |
 
 pub(super) mod delayed_exchanges;
@@ -22,9 +24,11 @@ pub(super) mod internal_queues;
 pub(super) mod memory_accounting;
 pub(super) mod memory_budget;
 pub(super) mod message_tracing;
+pub(super) mod partition_guard;
 pub(super) mod queue_types;
 pub(super) mod queues;
 pub(super) mod refuse_publishes_before_delete;
 pub(super) mod super_streams;
+pub(super) mod topic_repair;
 pub(super) mod transient_queue_index;
 pub(super) mod vhosts_exchanges_bindings;

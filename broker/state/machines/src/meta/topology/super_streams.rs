@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const SUPER_STREAM: &str = "x-super-stream";
 pub const MAX_PARTITIONS: usize = 1000;
 /// Clients send names as short strings, which cannot be longer.
-const MAX_NAME_BYTES: usize = 255;
+pub(super) const MAX_NAME_BYTES: usize = 255;
 
 /// A super stream as [`MetaCommand::CreateSuperStream`](crate::meta::MetaCommand::CreateSuperStream) makes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +56,16 @@ pub fn exchange_by_key(super_stream: &str) -> String {
     format!("{super_stream}.by-key")
 }
 
+pub(super) fn partition_binding(source: &str, number: i64, key: String, stream: String) -> Binding {
+    let arguments = [(PARTITION_ORDER, Value::I64(number))].into();
+    Binding {
+        source: source.to_owned(),
+        destination: Destination::Queue { name: stream },
+        routing_key: key.into(),
+        arguments,
+    }
+}
+
 impl NewSuperStream {
     pub fn count(&self) -> usize {
         match &self.partitions {
@@ -74,7 +84,7 @@ impl NewSuperStream {
         (0..self.count()).map(key).map(move |key| (key.clone(), format!("{}{separator}{key}", self.name)))
     }
 
-    fn is_topic(&self) -> bool {
+    pub fn is_topic(&self) -> bool {
         matches!(self.partitions, Partitions::OfTopic { .. })
     }
 
@@ -83,6 +93,16 @@ impl NewSuperStream {
         let is_numbered = !matches!(self.partitions, Partitions::Named { .. });
         let by_key = is_numbered.then(|| (exchange_by_key(&self.name), ExchangeKind::ModulusHash));
         std::iter::once((self.name.clone(), ExchangeKind::Direct)).chain(by_key)
+    }
+
+    /// The declaration of its exchange of this type.
+    pub fn exchange(&self, kind: ExchangeKind) -> ExchangeInfo {
+        let arguments = match kind {
+            ExchangeKind::Direct => [(SUPER_STREAM, Value::Bool(true))].into(),
+            _ if self.is_topic() => [("hash", Value::string("murmur2"))].into(),
+            _ => Arguments::default(),
+        };
+        ExchangeInfo { durable: true, arguments, ..ExchangeInfo::default() }
     }
 
     fn partition(&self, name: String) -> QueueInfo {
@@ -191,15 +211,9 @@ impl MetaMachine {
         changes: &mut Vec<Change>,
     ) -> Outcome {
         self.check_super_stream(new)?;
-        self.declare_partitions(meta, new, 0, silent, changes)?;
+        self.declare_partitions(meta, new, silent, changes)?;
         for (source, kind) in new.exchanges() {
-            let arguments = match kind {
-                ExchangeKind::Direct => [(SUPER_STREAM, Value::Bool(true))].into(),
-                _ if new.is_topic() => [("hash", Value::string("murmur2"))].into(),
-                _ => Arguments::default(),
-            };
-            let info = ExchangeInfo { durable: true, arguments, ..ExchangeInfo::default() };
-            self.declare_exchange(meta, &new.vhost, &source, kind.name(), info, changes)?;
+            self.declare_exchange(meta, &new.vhost, &source, kind.name(), new.exchange(kind), changes)?;
             self.bind_partitions(new, 0, &source)?;
         }
         Ok(MetaReply::Done)
@@ -209,13 +223,12 @@ impl MetaMachine {
         &mut self,
         meta: &ApplyMeta,
         new: &NewSuperStream,
-        from: usize,
         silent: &[MemberId],
         changes: &mut Vec<Change>,
     ) -> Result<(), Refusal> {
         let mut loads = BTreeMap::new();
         self.partitions_of(&new.vhost, &new.name).into_iter().for_each(|queue| self.count_partition(queue, &mut loads));
-        for (_, name) in new.streams().skip(from) {
+        for name in self.missing_partitions(new) {
             let siblings = (self.version >= MachineVersion::PLACEMENT_BY_BYTES).then_some(&loads);
             let by = Declarer { silent, siblings, ..Declarer::default() };
             if let MetaReply::QueueDeclared { queue, .. } =
@@ -234,10 +247,7 @@ impl MetaMachine {
         source: &str,
     ) -> Result<(), Refusal> {
         for (number, (key, name)) in (0..).zip(new.streams()).skip(from) {
-            let (destination, arguments) =
-                (Destination::Queue { name }, [(PARTITION_ORDER, Value::I64(number))].into());
-            let binding = Binding { source: source.to_owned(), destination, routing_key: key.into(), arguments };
-            self.bind(&new.vhost, binding, SessionId::default())?;
+            self.bind(&new.vhost, partition_binding(source, number, key, name), SessionId::default())?;
         }
         Ok(())
     }
