@@ -1,5 +1,7 @@
 //! Creates, grows and deletes topics.
 
+use std::collections::BTreeMap;
+
 use holdfast_access::Operation;
 use holdfast_machines::Machine;
 use holdfast_machines::field_table::{Arguments, Value};
@@ -32,6 +34,34 @@ pub(super) fn checked_count(count: i32) -> Result<u32, Failure> {
 /// The gateway adds the members that it cannot reach.
 pub(super) fn wrapped(command: TopicCommand) -> MetaCommand {
     MetaCommand::Topics { command, silent: Vec::new() }
+}
+
+/// A topic that a request names.
+struct Mention<'a, T> {
+    /// Its first position in the request.
+    item: usize,
+    entry: &'a T,
+    is_repeated: bool,
+}
+
+impl<'a, T> Mention<'a, T> {
+    /// Each topic once, in the order of the request.
+    fn all<K: Ord>(entries: &'a [T], key: impl Fn(&'a T) -> K) -> impl Iterator<Item = Self> {
+        let mut counts = BTreeMap::<K, usize>::new();
+        entries.iter().for_each(|entry| *counts.entry(key(entry)).or_default() += 1);
+        entries
+            .iter()
+            .enumerate()
+            .filter_map(move |(item, entry)| Some(Self { item, entry, is_repeated: counts.remove(&key(entry))? > 1 }))
+    }
+
+    /// As in Kafka, a topic that is named twice is left alone, since its entries may contradict each other.
+    fn change(&self, changes: &mut Changes, validate_only: bool, plan: &dyn Fn() -> Plan) -> Failure {
+        match self.is_repeated {
+            true => Code::INVALID_REQUEST.because("the request names this topic more than once"),
+            false => changes.make(self.item, validate_only, plan),
+        }
+    }
 }
 
 impl View<'_> {
@@ -104,7 +134,8 @@ impl View<'_> {
     }
 
     pub(super) fn create_topics(&self, request: &CreateTopicsRequest, changes: &mut Changes) -> CreateTopicsResponse {
-        let create = |(item, new): (usize, &NewTopic)| {
+        let create = |mention: Mention<'_, NewTopic>| {
+            let new = mention.entry;
             let (count, factor) = match new.assignments.first() {
                 Some(first) => (new.assignments.len() as i32, first.brokers.len() as i64),
                 None => (self.defaults.partitions, self.meta.factor().into()),
@@ -117,7 +148,7 @@ impl View<'_> {
                 let settings = config_keys::of_request(&new.configs, self.meta.version())?;
                 self.creation(&new.name, RequestedTopic { partitions: Some(count), replicas: Some(factor), settings })
             };
-            let Failure { code, text } = changes.make(item, request.validate_only, &plan);
+            let Failure { code, text } = mention.change(changes, request.validate_only, &plan);
             let mut created = CreatedTopic { name: new.name.clone(), code, text, ..Default::default() };
             if code == Code::NONE {
                 (created.partitions, created.replicas) = (count, factor as i16);
@@ -135,7 +166,10 @@ impl View<'_> {
             }
             created
         };
-        CreateTopicsResponse { throttle_ms: 0, topics: request.topics.iter().enumerate().map(create).collect() }
+        CreateTopicsResponse {
+            throttle_ms: 0,
+            topics: Mention::all(&request.topics, |it| &it.name).map(create).collect(),
+        }
     }
 
     /// The command that adds partitions, also lost ones. They get the arguments and settings of the first one.
@@ -177,11 +211,15 @@ impl View<'_> {
         request: &CreatePartitionsRequest,
         changes: &mut Changes,
     ) -> CreatePartitionsResponse {
-        let grow = |(item, growth): (usize, &Growth)| {
-            let Failure { code, text } = changes.make(item, request.validate_only, &|| self.growth(growth));
+        let grow = |mention: Mention<'_, Growth>| {
+            let growth = mention.entry;
+            let Failure { code, text } = mention.change(changes, request.validate_only, &|| self.growth(growth));
             Grown { name: growth.name.clone(), code, text }
         };
-        CreatePartitionsResponse { throttle_ms: 0, topics: request.topics.iter().enumerate().map(grow).collect() }
+        CreatePartitionsResponse {
+            throttle_ms: 0,
+            topics: Mention::all(&request.topics, |it| &it.name).map(grow).collect(),
+        }
     }
 
     /// The command that deletes a topic's streams, and its exchanges if it is a super stream.
@@ -206,13 +244,15 @@ impl View<'_> {
     pub(super) fn delete_topics(&self, request: &DeleteTopicsRequest, changes: &mut Changes) -> DeleteTopicsResponse {
         // A request has `names` up to version 5, and `topics` after it.
         let named = request.names.iter().map(|name| OldTopic { name: Some(name.clone()), id: 0 });
-        let delete = |(item, old): (usize, OldTopic)| {
-            let Failure { code, text } = changes.make(item, false, &|| self.deletion(&old));
-            DeletedTopic { name: old.name, id: old.id, code, text }
+        let all: Vec<OldTopic> = named.chain(request.topics.clone()).collect();
+        let delete = |mention: Mention<'_, OldTopic>| {
+            let old = mention.entry;
+            let Failure { code, text } = mention.change(changes, false, &|| self.deletion(old));
+            DeletedTopic { name: old.name.clone(), id: old.id, code, text }
         };
         DeleteTopicsResponse {
             throttle_ms: 0,
-            topics: named.chain(request.topics.clone()).enumerate().map(delete).collect(),
+            topics: Mention::all(&all, |it| (&it.name, it.id)).map(delete).collect(),
         }
     }
 }

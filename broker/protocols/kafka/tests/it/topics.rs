@@ -108,6 +108,26 @@ fn requests_create_grow_and_delete_streams() {
 }
 
 #[test]
+fn a_topic_that_is_named_twice_gets_one_error_and_is_left_alone() {
+    let mut meta = cluster();
+    let topics = ["new", "t", "new"].into_iter().flat_map(|name| creation(name, 1).topics).collect();
+    let create = Request::CreateTopics(CreateTopicsRequest { topics, ..Default::default() });
+    let Response::CreateTopics(created) = response(&mut meta, &create, &TopicDefaults::default()) else {
+        panic!("another kind")
+    };
+    assert_eq!(
+        Vec::from_iter(created.topics.iter().map(|it| it.code)),
+        [Code::INVALID_REQUEST, Code::TOPIC_ALREADY_EXISTS]
+    );
+    let topics = vec![Growth { name: "t".into(), count: 3, assignments: None }; 2];
+    let grow = Request::CreatePartitions(CreatePartitionsRequest { topics, ..Default::default() });
+    let topics = vec![OldTopic { name: Some("t".into()), id: 0 }; 2];
+    let delete = Request::DeleteTopics(DeleteTopicsRequest { topics, ..Default::default() });
+    assert_eq!([grow, delete].map(|request| call(&mut meta, &request)), [Code::INVALID_REQUEST; 2]);
+    assert_eq!(meta.vhost("v").unwrap().queues.len(), 2);
+}
+
+#[test]
 fn edits_reach_every_partition() {
     let [set, delete, append, subtract] = [0, 1, 2, 3];
     let mut meta = cluster();
