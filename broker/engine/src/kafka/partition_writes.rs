@@ -9,7 +9,7 @@ use holdfast_access::{Operation, Permitted};
 use holdfast_kafka::messages::{
     DeleteRecordsRequest, DeleteRecordsResponse, OfTopic, ProduceResponse, Produced, Trimmed, map_partitions,
 };
-use holdfast_kafka::records::{Checked, CheckedProduce, append_time};
+use holdfast_kafka::records::{Checked, CheckedProduce, KeylessRecords, MAX_NAMED_RECORDS, append_time};
 use holdfast_kafka::supported_apis::Response;
 use holdfast_kafka::topics::config_keys::{has_append_time, max_message_bytes};
 use holdfast_kafka::{Code, Failure, audit};
@@ -29,6 +29,7 @@ use crate::peer_protocol::stream_reads::StreamId;
 
 /// Clients that ask for no acknowledgement of replicas may send a timeout of 0.
 const MIN_TIMEOUT_MS: i32 = 1_000;
+const KEY_REQUIRED: &str = "a compacted topic accepts no record without a key";
 
 pub(super) struct Write {
     pub number: u64,
@@ -39,6 +40,8 @@ pub(super) struct Write {
 struct Part {
     index: i32,
     write: Result<Write, Failure>,
+    /// The records because of which the write has failed.
+    rejected: KeylessRecords,
 }
 
 pub(super) struct Writes {
@@ -100,8 +103,8 @@ pub(super) fn produce(
             Code::MESSAGE_TOO_LARGE.because(format!("the batch has {bytes} bytes, and max.message.bytes is {max}"))
         );
     }
-    if checked.lacks_a_key && settings.compacts() {
-        return Err(Code::INVALID_RECORD.because("a compacted topic accepts no record without a key"));
+    if !checked.keyless.is_empty() && settings.compacts() {
+        return Err(Code::INVALID_RECORD.because(KEY_REQUIRED));
     }
     if has_append_time(settings) {
         append_time::mark(&mut message);
@@ -144,9 +147,11 @@ impl Writes {
         refused: &mut RefusedBatches,
         context: &mut RequestContext<'_>,
     ) -> Writes {
-        let topics = map_partitions(request.topics, |topic, batch| Part {
-            index: batch.index,
-            write: refused.in_order(topic, batch, context),
+        let topics = map_partitions(request.topics, |topic, batch| {
+            let (index, keyless) = (batch.index, batch.keyless.clone());
+            let write = refused.in_order(topic, batch, context);
+            let needs_keys = write.as_ref().is_err_and(|failure| failure.text.as_deref() == Some(KEY_REQUIRED));
+            Part { index, write, rejected: if needs_keys { keyless } else { KeylessRecords::default() } }
         });
         Writes { is_silent: request.acks == 0, throttle_ms, ..Writes::of(topics, request.timeout_ms, context.cx.now) }
     }
@@ -165,6 +170,7 @@ impl Writes {
         let topics = map_partitions(request.topics, |topic, it| Part {
             index: it.index,
             write: trim(topic, it.index, it.offset),
+            rejected: KeylessRecords::default(),
         });
         Writes::of(topics, request.timeout_ms, context.cx.now)
     }
@@ -210,14 +216,19 @@ impl Writes {
         {
             return None;
         }
-        Some(map_partitions(std::mem::take(&mut self.topics), |_, Part { index, write }| {
+        let mut named = 0;
+        Some(map_partitions(std::mem::take(&mut self.topics), |_, Part { index, write, rejected }| {
             let append_time = match write.as_ref().ok().and_then(|write| self.replies.get(&write.number)) {
                 Some(Some(QueueReply::ProducedAt { at_ms, .. })) => *at_ms as i64,
                 _ => -1,
             };
             match write.and_then(|write| self.offset_of(write, context)) {
                 Ok(offset) => Produced { index, offset: offset as i64, append_time, ..Default::default() },
-                Err(Failure { code, text }) => Produced { index, code, text, ..Default::default() },
+                Err(Failure { code, text }) => {
+                    let record_errors: Vec<_> = rejected.into_errors().take(MAX_NAMED_RECORDS - named).collect();
+                    named += record_errors.len();
+                    Produced { index, code, text, record_errors, ..Default::default() }
+                }
             }
         }))
     }

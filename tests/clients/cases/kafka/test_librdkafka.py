@@ -3,7 +3,7 @@
 import urllib.request
 from typing import Any
 
-from confluent_kafka import TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import (
     AlterConfigOpType,
     ConfigEntry,
@@ -108,6 +108,16 @@ class Records(Case):
         self.assertEqual([it.headers["x-stream-offset"] for _, it, _ in self.amqp(2)], [147, 149])
         with self.fails("INVALID_RECORD"):
             self.produce([{"value": "no key"}])
+
+    def test_a_compacted_topic_names_the_records_without_keys(self) -> None:
+        self.create(cleanup_policy="compact")
+        keys, errors = ["a", None, None, "b", None], []
+        producer = Producer(self.settings(batch_num_messages=len(keys), linger_ms=60_000))
+        producer.list_topics(self.name, PATIENCE)
+        for key in keys:
+            producer.produce(self.name, "v", key, on_delivery=lambda error, _: errors.append(error.name()))
+        until("the reports", lambda: producer.poll(1) and len(errors) == len(keys))
+        self.assertEqual(errors, ["_INVALID_DIFFERENT_RECORD" if key else "INVALID_RECORD" for key in keys])
 
 
 class Topics(Case):

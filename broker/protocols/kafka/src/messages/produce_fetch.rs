@@ -17,10 +17,11 @@ structures! {
     }
     ToProduce { index: i32, batches: Batches }
     ProduceResponse { topics: Vec<OfTopic<Produced>>, throttle_ms: i32 [1..] }
-    /// `record_errors` is always empty.
+    /// A record because of which its whole batch was rejected (KIP-467).
+    RecordError { position: i32, text: Option<String> }
     Produced {
         index: i32, code: Code, offset: i64 = -1, append_time: i64 [2..] = -1, log_start: i64 [5..] = -1,
-        record_errors: Vec<i8> [8..], text: Option<String> [8..],
+        record_errors: Vec<RecordError> [8..], text: Option<String> [8..],
     }
 
     /// A long poll: the response waits up to `max_wait_ms` for `min_bytes`. `session`, `session_epoch` and `forgotten`

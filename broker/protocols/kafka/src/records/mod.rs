@@ -12,6 +12,7 @@
 //! | `record_reader`, `builder` | reading a batch; writing one |
 //! | `compression` | the codecs, with a limit on what they expand to |
 //! | `validation` | what a producer's batch must satisfy |
+//! | `keyless_records` | the records that a compacted topic rejects |
 //! | `append_time` | the broker's time in place of the producer's |
 //! | `amqp_conversion` | records as AMQP messages, and back |
 
@@ -19,10 +20,12 @@ pub mod amqp_conversion;
 pub mod append_time;
 mod builder;
 mod compression;
+mod keyless_records;
 mod record_reader;
 mod validation;
 
 pub use builder::Builder;
 pub use compression::Compression;
+pub use keyless_records::{KeylessRecords, MAX_NAMED_RECORDS};
 pub use record_reader::{Record, RecordHeader, Records, Unpacked};
 pub use validation::{Checked, CheckedProduce, MAX_BATCH_BYTES, ProduceCheck, Verified};

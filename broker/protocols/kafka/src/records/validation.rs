@@ -8,7 +8,7 @@ use holdfast_machines::queue::BatchHeader;
 
 use super::amqp_conversion::USER_ID;
 use super::builder::{CHECKED_FROM, seal};
-use super::{Builder, Compression, RecordHeader, Unpacked};
+use super::{Builder, Compression, KeylessRecords, MAX_NAMED_RECORDS, RecordHeader, Unpacked};
 use crate::codec::Placed;
 use crate::messages::{OfTopic, ProduceRequest, map_partitions};
 use crate::{Code, Failure};
@@ -31,8 +31,8 @@ pub struct Checked {
     pub header: Option<BatchHeader>,
     /// The bytes to store, which are usually the client's own.
     pub batch: Result<Bytes, Failure>,
-    /// A compacted topic rejects such a batch. The check does not know the topic's settings.
-    pub lacks_a_key: bool,
+    /// A compacted topic rejects a batch that has any. The check does not know the topic's settings.
+    pub keyless: KeylessRecords,
     pub verified: Option<Verified>,
 }
 
@@ -66,6 +66,8 @@ pub struct ProduceCheck {
     partition: usize,
     /// How many more bytes may be decompressed.
     budget: usize,
+    /// How many more runs of records without keys may be noted.
+    spare_runs: usize,
 }
 
 impl ProduceRequest {
@@ -80,11 +82,11 @@ impl ProduceRequest {
                 _ => Err(Code::INVALID_RECORD.because("a request needs exactly one batch for each partition")),
             };
             let header = partition.batches.0.first().and_then(|first| BatchHeader::of(&first.batch));
-            Checked { index: partition.index, header, batch, lacks_a_key: false, verified: None }
+            Checked { index: partition.index, header, batch, keyless: KeylessRecords::default(), verified: None }
         });
         let transactional_id = self.transactional_id.filter(|id| !id.is_empty());
         let request = CheckedProduce { transactional_id, acks: self.acks, timeout_ms: self.timeout_ms, topics };
-        ProduceCheck { request, topic: 0, partition: 0, budget: MAX_REQUEST_BYTES }
+        ProduceCheck { request, topic: 0, partition: 0, budget: MAX_REQUEST_BYTES, spare_runs: MAX_NAMED_RECORDS }
     }
 }
 
@@ -99,12 +101,12 @@ impl ProduceCheck {
     pub fn step(&mut self) -> bool {
         let before = self.budget;
         while let Some(topic) = self.request.topics.get_mut(self.topic) {
-            for Checked { batch, lacks_a_key, .. } in &mut topic.partitions[self.partition..] {
+            for Checked { batch, keyless, .. } in &mut topic.partitions[self.partition..] {
                 if before - self.budget >= QUICK_BYTES {
                     return false;
                 }
                 if let Ok(unchecked) = batch {
-                    *batch = check(unchecked, &mut self.budget, lacks_a_key);
+                    *batch = check(unchecked, &mut self.budget, |position| keyless.add(position, &mut self.spare_runs));
                 }
                 self.partition += 1;
             }
@@ -148,7 +150,7 @@ fn invalid<T>(why: &str) -> Result<T, Failure> {
 }
 
 /// Reads every record. A stream assigns offsets by the header alone, and a malformed record would stop all consumers.
-fn check(batch: &Bytes, budget: &mut usize, lacks_a_key: &mut bool) -> Result<Bytes, Failure> {
+fn check(batch: &Bytes, budget: &mut usize, mut note_keyless: impl FnMut(u32)) -> Result<Bytes, Failure> {
     let header = checked_header(batch)?;
     let unpacked = unpack(batch, budget)?;
     let (mut records, mut count, mut max_timestamp) = (unpacked.records(), 0, i64::MIN);
@@ -158,7 +160,9 @@ fn check(batch: &Bytes, budget: &mut usize, lacks_a_key: &mut bool) -> Result<By
             return invalid(&format!("record {count} of the batch has a wrong offset or malformed headers"));
         }
         names_a_user |= record.headers().any(|it| is_user_id(&it));
-        *lacks_a_key |= record.key.is_none();
+        if record.key.is_none() {
+            note_keyless(count);
+        }
         (count, max_timestamp) = (count + 1, max_timestamp.max(record.timestamp));
     }
     let is_counted = count > 0 && header.records == count as i32 && header.last_offset_delta == count as i32 - 1;
