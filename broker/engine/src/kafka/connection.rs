@@ -193,7 +193,7 @@ impl Connection {
 
     pub(super) fn receive(&mut self, bytes: Bytes, now: Instant) {
         if !self.frames.has_frame() {
-            self.arrival.received(now);
+            self.arrival.received(now, self.frames.buffered_bytes() > 0 || !self.slots.is_empty());
         }
         if !self.is_closing {
             self.frames.push(bytes);

@@ -38,6 +38,8 @@ pub(super) struct ArrivalTime {
     earliest: Instant,
     /// Since the last bytes.
     gap: Option<ReadGap>,
+    /// The gap in which the last bytes have waited.
+    last_gap: Option<ReadGap>,
     paused_at: Option<Instant>,
 }
 
@@ -55,9 +57,11 @@ impl ArrivalTime {
         }
     }
 
-    /// Called for bytes that come while no whole request waits.
-    pub(super) fn received(&mut self, now: Instant) {
-        self.earliest = self.gap.take().filter(|gap| gap.is_recent(now)).map_or(now, |gap| gap.from);
+    /// Called for bytes that come while no whole request waits. What has waited in a socket can come in several reads,
+    /// so bytes are as old as the last ones if those are still `unanswered`.
+    pub(super) fn received(&mut self, now: Instant, unanswered: bool) {
+        self.last_gap = self.gap.take().or(self.last_gap.filter(|_| unanswered)).filter(|gap| gap.is_recent(now));
+        self.earliest = self.last_gap.map_or(now, |gap| gap.from);
     }
 
     /// The arrival of the next request, in the time of the cluster.

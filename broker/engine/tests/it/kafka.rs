@@ -138,6 +138,26 @@ fn a_request_that_has_waited_in_a_frozen_member_undoes_no_later_commit() {
 }
 
 #[test]
+fn a_commit_that_is_read_in_two_parts_after_a_freeze_undoes_no_later_one() {
+    let (ref mut cluster, first) = with_client(Cluster::ready(3));
+    first.call(cluster, &commit(1));
+    [RaftGroupId::META, OFFSETS].into_iter().for_each(|group| cluster.lead(group, 1));
+    cluster.run(Duration::from_secs(1));
+    cluster.stand_still(0);
+    let second = KafkaClient::connect(cluster, 2);
+    assert_eq!(code_of_commit(second.call(cluster, &commit(9))), Code::NONE);
+    cluster.run(Duration::from_secs(2));
+    cluster.go_on(0);
+    cluster.run(Duration::from_millis(600));
+    let late = commit(5);
+    let frame = late.encode(&late.header(1));
+    first.send_bytes(cluster, frame.slice(..4));
+    first.send_bytes(cluster, frame.slice(4..));
+    assert_eq!(code_of_commit(first.response(cluster, &late)), Code::COORDINATOR_NOT_AVAILABLE);
+    assert_eq!(committed(cluster, &second), 9);
+}
+
+#[test]
 fn a_commit_that_is_held_up_between_members_counts_unless_it_was_overtaken() {
     for (later, expected) in [(None, 5), (Some(9), 9)] {
         let (ref mut cluster, first) = with_client(Cluster::ready(3));

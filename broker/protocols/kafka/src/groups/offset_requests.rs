@@ -24,6 +24,9 @@ const IDLE_POSITION_BYTES: usize = 1 << 20;
 const POSITION_BYTES: usize = 48;
 /// A request that was under way for less is never late, so small differences between members' times reject nothing.
 const LATE_AFTER_MS: u64 = 250;
+/// An arrival is timed by the gateway, and a commit by the coordinator. Their times differ by up to a round trip, so a
+/// commit that seems this much earlier than an arrival may have followed it.
+const CLOCK_MARGIN_MS: u64 = 50;
 
 /// Where a group is in one partition.
 pub struct Position<'a> {
@@ -48,8 +51,8 @@ impl Caller<'_> {
     /// A client may give up on a request that is held up, and commit through another member. The request must not undo
     /// that. If its client still waits, it retries.
     pub(super) fn check_not_overtaken(&self, stored: &Offset, around: &CoordinatorContext<'_>) -> Result<(), Code> {
-        let is_overtaken =
-            self.is_older_than(stored.committed_ms, around) && stored.connection != self.access.guards.connection;
+        let is_overtaken = self.is_older_than(stored.committed_ms.saturating_add(CLOCK_MARGIN_MS), around)
+            && stored.connection != self.access.guards.connection;
         planted_bug!(LateCommitStored => return Ok(()));
         if is_overtaken { Err(Code::COORDINATOR_NOT_AVAILABLE) } else { Ok(()) }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_kafka::Code;
-use holdfast_kafka::groups::{Access, BudgetKind, Caller, Coordinator, CoordinatorContext};
+use holdfast_kafka::groups::{Access, BudgetKind, Caller, Coordinator, CoordinatorContext, Guards};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::supported_apis::{Request, Response};
 use holdfast_kafka::topics::Topic;
@@ -19,6 +19,7 @@ fn topic() -> Topic {
 struct Groups {
     coordinator: Coordinator,
     now_ms: u64,
+    guards: Guards,
 }
 
 impl Groups {
@@ -27,7 +28,8 @@ impl Groups {
         let (header, request) = sent(&request, request.header(0).version);
         let find = |name: &str| (name == "t").then(|| Arc::new(topic()));
         let around = |now_ms| CoordinatorContext { now_ms, wall_ms: now_ms, topic: &find, is_deleted: &|_| false };
-        let access = Access { denied_groups: ["denied".into()].into(), ..Access::default() };
+        let access =
+            Access { denied_groups: ["denied".into()].into(), guards: self.guards.clone(), ..Access::default() };
         let caller = Caller { ticket: self.now_ms, header: &header, access: &access, random: self.now_ms.into() };
         self.coordinator.handle(&caller, request, &around(self.now_ms));
         self.now_ms += 3000;
@@ -122,6 +124,21 @@ fn only_an_accepted_commit_is_stored() {
         let offsets: Vec<_> = groups.coordinator.positions().map(|it| it.offset).collect();
         assert_eq!(offsets, Vec::from_iter((code == Code::NONE).then_some(42)));
         assert_eq!(groups.coordinator.output.changes.len(), offsets.len());
+    }
+}
+
+#[test]
+fn a_late_commit_replaces_no_later_one_if_the_clock_of_its_gateway_is_a_little_ahead() {
+    let commit = |offset| {
+        let topics = vec![OfTopic { name: "t".into(), partitions: vec![ToCommit { offset, ..Default::default() }] }];
+        Request::OffsetCommit(OffsetCommitRequest { group: "g".into(), topics, ..Default::default() })
+    };
+    for (arrived_ms, expected) in [(999, 9), (1_001, 9), (1_040, 9), (2_000, 5)] {
+        let mut groups = Groups { now_ms: 1_000, ..Groups::default() };
+        groups.call(commit(9));
+        groups.guards = Guards { arrived_ms, connection: 2, ..Guards::default() };
+        groups.call(commit(5));
+        assert_eq!(Vec::from_iter(groups.coordinator.positions().map(|it| it.offset)), [expected], "{arrived_ms}");
     }
 }
 
