@@ -180,6 +180,33 @@ fn a_partition_moves_only_after_its_owner_has_given_it_up() {
     }
 }
 
+/// As in Kafka, a static member that closes is expected back.
+#[test]
+fn a_group_is_not_empty_until_its_closed_static_member_has_timed_out_or_is_removed() {
+    for (waited_ms, is_removed, expected) in
+        [(0, false, Code::NON_EMPTY_GROUP), (45_000, false, Code::NONE), (0, true, Code::NONE)]
+    {
+        let mut groups = Groups::default();
+        for epoch in [0, -2] {
+            groups.call(Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
+                group: "g".into(),
+                member: "a".into(),
+                instance: Some("i".into()),
+                epoch,
+                rebalance_ms: 60_000,
+                topics: Some(["t".into()].into()),
+                ..Default::default()
+            }));
+        }
+        groups.now_ms += waited_ms;
+        let members = Vec::from_iter(is_removed.then(|| Leaving { instance: Some("i".into()), ..Default::default() }));
+        groups.call(Request::LeaveGroup(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
+        let response = groups.call(Request::DeleteGroups(DeleteGroupsRequest { groups: ["g".into()].into() }));
+        let Some(Response::DeleteGroups(response)) = response else { panic!("{response:?}") };
+        assert_eq!(response.groups["g"], expected);
+    }
+}
+
 /// Gives 80 groups with long ids 1,000 offsets each, and names each partition twice.
 fn with_many_offsets(test: impl FnOnce(Coordinator, &Caller<'_>, CoordinatorContext<'_>)) {
     let wide = Arc::new(Topic { partitions: (0..1_000).map(|id| Some(QueueId(id))).collect(), ..topic() });
