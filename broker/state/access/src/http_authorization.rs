@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use holdfast_machines::meta::{Permission, qos_0_queue_name};
+use holdfast_machines::meta::{Permission, TOPICS_EXCHANGE, qos_0_queue_name};
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::Origin;
@@ -119,6 +119,15 @@ struct State {
     timeouts: u32,
     /// The QoS of the MQTT subscription that the present request is a part of.
     subscription_qos: Option<u8>,
+    has_allowed_a_topic: bool,
+    queue_alias: Option<QueueAlias>,
+}
+
+/// A queue that the service knows by another name.
+#[derive(Debug)]
+struct QueueAlias {
+    queue: String,
+    known_as: String,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -162,6 +171,8 @@ impl Delegation {
     /// RabbitMQ gives an MQTT session a queue for QoS 0 and one for QoS 1, and services know those names. Here it has only
     /// the second. Either name permits it, except that a subscription with a higher QoS needs the second.
     pub(crate) fn allows_object(&self, vhost: &str, permission: Permission, kind: ObjectKind, name: &str) -> bool {
+        let alias = self.state().queue_alias.as_ref().filter(|it| it.queue == name).map(|it| it.known_as.clone());
+        let name = alias.as_deref().unwrap_or(name);
         let allows =
             |name: &str| self.allows(vhost, RequestedAccess::Object { permission, kind, name: name.to_owned() });
         let either = |first: &str, second: &str| allows(first) || (!self.was_undecided() && allows(second));
@@ -173,6 +184,16 @@ impl Delegation {
             Some(_) => allows(name),
             None => either(name, &for_qos_0),
         }
+    }
+
+    /// For a queue that stands in for that of the client's MQTT session.
+    pub fn set_queue_alias(&self, queue: String, known_as: String) {
+        self.state().queue_alias = Some(QueueAlias { queue, known_as });
+    }
+
+    /// Whether the service has ever allowed this connection to publish or subscribe to an MQTT topic.
+    pub fn has_allowed_a_topic(&self) -> bool {
+        self.state().has_allowed_a_topic
     }
 
     pub fn set_subscription_qos(&self, qos: Option<u8>) {
@@ -257,6 +278,8 @@ impl AuthorizationResponse {
                 }
                 continue;
             }
+            state.has_allowed_a_topic |= decision == Decision::Allow
+                && matches!(&query.access, RequestedAccess::Topic { exchange, .. } if exchange == TOPICS_EXCHANGE);
             let (bytes, until) = (query.bytes(), (now + valid_for).max(state.began + Duration::from_micros(1)));
             if state.known.insert(query, CachedDecision { decision, until }).is_none() {
                 state.known_bytes += bytes;

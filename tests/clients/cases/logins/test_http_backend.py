@@ -153,6 +153,34 @@ class Service(Case):
         device.publish("still/connected", "m")
         self.assertEqual(self.mqtt("bob", PASSWORD, "device").code, 0)
 
+    def serve_own_topics(self) -> None:
+        """Everybody may use `amq.topic` and the queue of the client id `device`. All but `eve` have the topic of their name."""
+
+        def decide(request: Request) -> str:
+            form = request.form
+            if request.endpoint == "topic":
+                return "allow" if form["routing_key"] == form["username"] != "eve" else "deny"
+            return "allow" if form.get("resource") != "queue" or "device" in form["name"] else "deny"
+
+        self.serve()
+        self.service.decide = decide
+
+    def test_a_user_without_topics_cannot_take_a_client_id(self) -> None:
+        self.serve_own_topics()
+        device = self.mqtt("ann", PASSWORD, "device")
+        # The second time, the session has a queue.
+        for _ in range(2):
+            self.assertEqual(self.mqtt("eve", PASSWORD, "device").subscribe("ann", 1), 135)
+            self.assertEqual(device.subscribe("ann", 1), 1)
+
+    def test_a_user_takes_a_client_id_with_its_first_permitted_topic(self) -> None:
+        self.serve_own_topics()
+        squatter = self.mqtt("eve", PASSWORD, "device")
+        self.mqtt("ann", PASSWORD, "device").paho.subscribe("ann", 1)
+        squatter.ends.get(timeout=TIMEOUT)
+        self.assertEqual(self.mqtt("ann", PASSWORD, "device").subscribe("ann", 1), 1)
+        self.assertIn("mqtt-subscription-deviceqos1", [it["name"] for it in self.cluster.api("GET", "queues")])
+
     def test_mqtt_has_the_names_of_rabbitmq(self) -> None:
         self.serve()
         device = self.mqtt("48:e1:02", PASSWORD, "d")

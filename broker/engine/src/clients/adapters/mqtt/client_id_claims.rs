@@ -46,6 +46,8 @@ pub(super) struct ClientIdClaim {
     stage: Stage,
     /// The client had hung up before this connection resumed its session. It may have used a later connection since.
     is_abandoned: bool,
+    /// See [`Entitlement::Unproven`].
+    awaits_proof: bool,
 }
 
 impl ClientIdClaim {
@@ -53,7 +55,30 @@ impl ClientIdClaim {
         let predecessor = meta.mqtt_session(&id).map(|session| session.holder);
         let offline_limit = OfflineLimit { messages: connect.offline.max_messages, bytes: connect.offline.max_bytes };
         let max_backlog_bytes = connect.max_backlog_bytes;
-        Self { id, max_backlog_bytes, idle_deletions: 0, offline_limit, since, predecessor, stage, is_abandoned: false }
+        Self {
+            id,
+            max_backlog_bytes,
+            idle_deletions: 0,
+            offline_limit,
+            since,
+            predecessor,
+            stage,
+            is_abandoned: false,
+            awaits_proof: false,
+        }
+    }
+
+    /// Frees the id for the client's next connection. This one was told that there is no session, so none is kept.
+    fn end_predecessor(&mut self, user: String) -> SessionCommand {
+        (self.awaits_proof, self.stage) = (false, Stage::Asked);
+        SessionCommand::ClaimWith {
+            options: MqttSessionOptions { user, skips_qos_0: false },
+            clean_start: true,
+            expiry_s: 0,
+            will: None,
+            is_forced: false,
+            predecessor: self.predecessor,
+        }
     }
 }
 
@@ -72,6 +97,37 @@ fn has_any_topic_permission(id: &ClientId, gate: ClientGate<'_>) -> bool {
     let is_undecided = || gate.client.endpoint.identity.delegation().is_some_and(|it| it.was_undecided());
     gate.allows(Operation::Publish, Resource::SomeTopic)
         || (!is_undecided() && gate.allows(Operation::RouteFrom, Resource::SomeTopic) && may_have_queue())
+}
+
+/// Whether a user may have a client id.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Entitlement {
+    Granted,
+    /// The user may neither publish nor subscribe.
+    Denied,
+    /// Another user has the id, and the HTTP back end, which decides only on single topics, has allowed this one
+    /// none yet. A refusal would let anybody lock a device out by connecting first. So the client connects without the
+    /// id, and takes it over after its first permitted topic.
+    Unproven,
+}
+
+fn entitlement(id: &ClientId, gate: ClientGate<'_>) -> Entitlement {
+    if !has_any_topic_permission(id, gate) {
+        return Entitlement::Denied;
+    }
+    let (meta, identity) = (gate.meta, &gate.client.endpoint.identity);
+    let is_of_another = |it: &&MqttSession| !it.options.user.is_empty() && it.options.user != identity.name;
+    let is_in_use =
+        |it: &&MqttSession| meta.is_mqtt_client_connected(it) || it.will.is_some() || meta.mqtt_queue(id).is_some();
+    let contested = meta.mqtt_session(id).filter(is_of_another).filter(is_in_use);
+    let Some((session, delegation)) = contested.zip(identity.delegation()) else { return Entitlement::Granted };
+    // A device that has only changed its user is allowed the topics of its session.
+    let written = session.will.as_ref().map_or(&b"#"[..], |will| &will.message.routing_key);
+    let read = subscriptions(id, meta).next().map_or(&b"#"[..], |it| without_share(&it.routing_key));
+    let is_proven = delegation.has_allowed_a_topic()
+        || gate.allows(Operation::Publish, Resource::Topic(written))
+        || gate.allows(Operation::RouteFrom, Resource::Topic(read));
+    if is_proven { Entitlement::Granted } else { Entitlement::Unproven }
 }
 
 fn abandoned() -> Refusal {
@@ -95,15 +151,14 @@ fn subscriptions<'a>(id: &ClientId, meta: &'a MetaMachine) -> impl Iterator<Item
 /// A client id whose will, queue and subscriptions the user is permitted.
 pub(super) struct AdmittedClaim {
     id: ClientId,
-    /// See [`has_any_topic_permission`].
-    is_usable: bool,
+    entitlement: Entitlement,
 }
 
 /// Checks the permissions for a claim.
 pub(super) fn admit(connect: &Connect, gate: ClientGate<'_>) -> Result<AdmittedClaim, Refusal> {
     let id = ClientId { vhost: gate.vhost().to_owned(), name: connect.client_id.as_str().to_owned() };
     check(connect, &id, gate)?;
-    Ok(AdmittedClaim { is_usable: has_any_topic_permission(&id, gate), id })
+    Ok(AdmittedClaim { entitlement: entitlement(&id, gate), id })
 }
 
 fn check(connect: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refusal> {
@@ -167,9 +222,9 @@ impl MqttSessions {
         cx: &Cx,
     ) -> Result<NextStep, Refusal> {
         let ClientGate { client, meta, .. } = gate;
-        let AdmittedClaim { id, is_usable } = admit(connect, gate)?;
-        if !is_usable {
-            return self.withhold(id, connect, client, meta, cx);
+        let AdmittedClaim { id, entitlement } = admit(connect, gate)?;
+        if entitlement != Entitlement::Granted {
+            return self.withhold(AdmittedClaim { id, entitlement }, connect, client, meta, cx);
         }
         if connect.will.as_ref().is_some_and(|will| will.retain) && meta.retained_queue(&id.vhost).is_none() {
             return Ok(declare_retained(client, cluster));
@@ -270,34 +325,51 @@ impl MqttSessions {
     /// Such a user may connect, as health checks do, but leaves nothing in the way of the id's real owner.
     fn withhold(
         &mut self,
-        id: ClientId,
+        AdmittedClaim { id, entitlement }: AdmittedClaim,
         connect: &Connect,
         client: &Client,
         meta: &MetaMachine,
         cx: &Cx,
     ) -> Result<NextStep, Refusal> {
         let is_in_use = meta.mqtt_session(&id).is_some_and(|session| meta.is_mqtt_client_connected(session));
-        if is_in_use || meta.mqtt_queue(&id).is_some() {
+        let awaits_proof = entitlement == Entitlement::Unproven;
+        if !awaits_proof && (is_in_use || meta.mqtt_queue(&id).is_some()) {
             let (user, name) = (&client.endpoint.identity.name, &id.name);
             let text = format!("user '{user}' may neither publish nor subscribe, and cannot take client id '{name}'");
             return Err(Refusal::new(ReplyCode::AccessRefused, text));
         }
         let private = ClientId { name: format!("auto-{:x}-{}", client.id.boot.0, client.id.conn), ..id.clone() };
-        self.claims.insert(client.id, ClientIdClaim::new(id, connect, Stage::Released, meta, cx.now));
+        if let Some(delegation) = client.endpoint.identity.delegation() {
+            delegation.set_queue_alias(private.queue_name(), id.queue_name());
+        }
+        let claim = ClientIdClaim { awaits_proof, ..ClientIdClaim::new(id, connect, Stage::Released, meta, cx.now) };
+        self.claims.insert(client.id, claim);
         self.withheld.insert(client.id);
         Ok(NextStep::Reply(MqttReply::Withheld { queue: ShortStr::truncated(&private.queue_name()) }))
     }
 
     /// A client that has got permissions since its `CONNECT` must not go on without the session that it has asked for.
-    pub(super) fn close_newly_permitted(&mut self, connections: &mut Connections, cluster: &Cluster, cx: &Cx) {
+    pub(super) fn close_newly_permitted(&mut self, connections: &mut Connections, cluster: &mut Cluster, cx: &Cx) {
         if cluster.metadata().is_none() || cx.now < self.next_look_at_withheld {
             return;
         }
         self.next_look_at_withheld = cx.now + LOOK_AT_WITHHELD_EVERY;
         for holder in &self.withheld {
             let conn = ConnId(holder.conn);
-            let known = self.claims.get(holder).zip(connections.gate(conn, cluster, cx).ok());
-            if known.is_some_and(|(claim, gate)| has_any_topic_permission(&claim.id, gate)) {
+            let Some((claim, gate)) = self.claims.get_mut(holder).zip(connections.gate(conn, cluster, cx).ok()) else {
+                continue;
+            };
+            let identity = &gate.client.endpoint.identity;
+            if claim.awaits_proof {
+                if identity.delegation().is_some_and(|it| it.has_allowed_a_topic()) {
+                    let command = claim.end_predecessor(identity.name.clone());
+                    cluster.ask_metadata(
+                        MetaCommand::Mqtt { id: claim.id.clone(), holder: *holder, command },
+                        Waiter::Nobody,
+                    );
+                    connections.close_client(conn, "the client id is taken over from another user: connect again", cx);
+                }
+            } else if has_any_topic_permission(&claim.id, gate) {
                 connections.close_client(conn, "the user's permissions have changed: connect again", cx);
             }
         }
