@@ -85,6 +85,15 @@ class Directory(WithBroker):
     def binds(self, name: str) -> int:
         return self.slapd.log().count(f'BIND dn="uid={name},dc=test" method=')
 
+    def assert_unavailable(self, reason: str, user: str = "ann") -> None:
+        """The client is told to try again, and the administrator the reason."""
+        self.assertRaisesRegex(pika.exceptions.AMQPConnectionError, "320.*try again", self.connect, "right", user)
+        self.assertIn(reason, self.broker.authenticate_user("right", user))
+
+    def test_a_wrong_password_of_the_reader_is_not_blamed_on_the_user(self) -> None:
+        self.start(bindPasswordFile=self.site.file("outdated", "wrong"))
+        self.assert_unavailable('rejects the credentials of "uid=reader')
+
     def test_search_and_bind(self) -> None:
         self.start()
         self.assert_publishes(self.connect("right", " aNN"), "Ann")
@@ -129,7 +138,7 @@ class Directory(WithBroker):
 
     def test_no_password_goes_to_an_untrusted_server(self) -> None:
         self.start(urls=[self.ldap, self.ldaps], caFile=None, **PATTERN)
-        self.assert_refused("right", "invalid peer certificate", "boss")
+        self.assert_unavailable("invalid peer certificate", "boss")
         self.assertEqual(self.binds("boss"), 0)
         self.start(urls=[self.ldap], caFile=None, insecure=True)
         self.connect("right", "ann")
@@ -171,7 +180,7 @@ class Directory(WithBroker):
         # Another protocol, an empty message, and a response to the bind without a result.
         urls = list(map(serve, [b"HTTP/1.1 400 Bad Request\r\n\r\n", bytes.fromhex("3000"), bytes.fromhex("30050201016100")]))
         self.start(urls=urls, insecure=True)
-        self.assert_refused("right", "does not speak LDAP", "ann")
+        self.assert_unavailable("does not speak LDAP")
         self.broker.reports("ldap", 0)
         self.assert_serves_stored_users()
         self.start(urls=[*urls, self.ldap], insecure=True)
@@ -190,6 +199,6 @@ class Directory(WithBroker):
         threading.Thread(target=server.serve_forever).start()
         self.addCleanup(server.shutdown)
         self.start(urls=[f"ldap://127.0.0.1:{server.server_address[1]}"], insecure=True)
-        self.assert_refused("right", "has sent more than 2 MiB", "ann")
+        self.assert_unavailable("has sent more than 2 MiB")
         self.assert_recorded("has sent more than 2 MiB")
         self.assert_serves_stored_users()

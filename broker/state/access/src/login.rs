@@ -57,7 +57,7 @@ impl LoginAttempt {
 
 impl LoginRefusal {
     /// What a client is told if its login or operation could not be decided.
-    pub const UNAVAILABLE: &str = "the HTTP back end is unavailable: try again later";
+    pub const UNAVAILABLE: &str = "the identity provider is unavailable: try again later";
     pub const UNKNOWN_CERTIFICATE: &str = "no user has the name in the certificate";
 
     pub fn because(reason: impl fmt::Display) -> Self {

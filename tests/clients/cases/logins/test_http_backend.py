@@ -118,6 +118,14 @@ class Service(Case):
         for failing in "user", "vhost":
             self.assertEqual([self.mqtt(failing, PASSWORD).code, self.cluster.ask("GET", "vhosts", login=f"{failing}:a")[0]], [136, 503])
 
+    def test_an_ldap_outage_is_retriable_even_if_the_service_denies_the_user(self) -> None:
+        ldap = {"urls": [f"ldap://{HOST}:{servers.free_port()}"], "insecure": True, "userDnPattern": "uid=${username},dc=test"}
+        service = self.enterContext(AuthService(lambda _: "deny"))
+        for http_settings in None, service.settings():
+            self.start(ldap=ldap, http=http_settings)
+            self.assertEqual([self.mqtt("ann", PASSWORD).code, self.cluster.ask("GET", "vhosts", login="ann:a")[0]], [136, 503])
+            self.assertEqual(self.mqtt("guest", PASSWORD).code, 134)
+
     def test_a_login_may_take_as_long_as_the_timeout(self) -> None:
         def decide(request: Request) -> str:
             time.sleep(11 if request.endpoint == "user" else 0)

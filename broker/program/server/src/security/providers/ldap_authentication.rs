@@ -67,6 +67,18 @@ pub enum DirectoryError {
     NoIdentity(IdentityError),
 }
 
+impl DirectoryError {
+    /// Whether the user's credentials could not be checked.
+    pub fn is_outage(&self) -> bool {
+        match self {
+            Self::Busy | Self::TimedOut(_) | Self::AllDown(_) => true,
+            Self::Down(server) => server.why.is_temporary(),
+            Self::Rejected(why) => matches!(why, Rejection::File(_) | Rejection::Reader(_)),
+            Self::PasswordNotUtf8 | Self::PasswordEmptyOrNul | Self::CredentialsTooLong | Self::NoIdentity(_) => false,
+        }
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 #[error("{url}: {why}")]
 pub struct ServerDown {

@@ -24,6 +24,8 @@ const GROUPS_AT_A_TIME: usize = 16;
 const REFERRAL: u32 = 10;
 const NO_SUCH_OBJECT: u32 = 32;
 const INVALID_CREDENTIALS: u32 = 49;
+/// `timeLimitExceeded`, `busy`, `unavailable` and `other`.
+const SERVER_FAILURES: [u32; 4] = [3, 51, 52, 80];
 const MEMBER_OF: &str = "memberOf";
 const PRINCIPAL_NAME: &str = "userPrincipalName";
 const ACCOUNT_NAME: &str = "sAMAccountName";
@@ -55,8 +57,25 @@ pub enum Outage {
     TimedOut(#[from] TimedOut),
 }
 
+impl Outage {
+    /// False for a result that concerns the user. Some servers have codes of their own for a locked or unknown account.
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::Request(error) | Self::Search { error, .. } => match &**error {
+                LdapError::LdapResult { result } => SERVER_FAILURES.contains(&result.rc),
+                _ => true,
+            },
+            Self::TooLarge => false,
+            Self::Closed | Self::Malformed | Self::TimedOut(_) => true,
+        }
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 pub enum Rejection {
+    /// Of the account with which the member searches.
+    #[error(transparent)]
+    Reader(Box<Rejection>),
     #[error(transparent)]
     File(secret_files::FileError),
     #[error("the directory rejects the credentials of {dn:?}{said}")]
@@ -162,7 +181,10 @@ impl<'a> Server<'a> {
             return Ok(false);
         };
         let [name, password] = [name, password].map(|path| secret_files::line(path));
-        self.bind(&name?, &password?).await.map(|()| true)
+        match self.bind(&name?, &password?).await {
+            Err(Failure::Refused(why)) => Err(Failure::Refused(Rejection::Reader(why.into()))),
+            other => other.map(|()| true),
+        }
     }
 
     async fn bind(&mut self, dn: &str, password: &str) -> Result<(), Failure> {

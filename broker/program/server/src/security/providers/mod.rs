@@ -83,6 +83,9 @@ pub(super) enum LoginError {
     Http(BackendError),
     #[error("{earlier}; {last}")]
     Several { earlier: String, last: Box<LoginError> },
+    /// The directory might have accepted the user whom the HTTP back end has not.
+    #[error("LDAP: {outage}; {last}")]
+    AfterLdapOutage { outage: DirectoryError, last: Box<LoginError> },
     #[error("this member cannot look up users now")]
     UsersUnavailable,
     #[error(transparent)]
@@ -96,6 +99,8 @@ impl LoginError {
         match self {
             Self::Http(error) => error.is_outage(),
             Self::Several { last, .. } => last.is_temporary(),
+            Self::Ldap(error) => error.is_outage(),
+            Self::AfterLdapOutage { .. } | Self::UsersUnavailable | Self::Interrupted(_) => true,
             _ => false,
         }
     }
@@ -158,16 +163,20 @@ impl Providers {
             && !attempt.name.is_empty()
             && attempt.stored.as_ref().is_none_or(|user| user.hash.is_empty());
         let Some(http) = self.http.clone().filter(|_| is_for_service) else { return verdict };
-        let earlier = match verdict {
-            Verdict::NotTheirs { hint } => hint.filter(|_| !self.issuers.is_empty()),
-            Verdict::Decided(Err(error @ LoginError::Ldap(_))) => Some(error.to_string()),
-            decided @ Verdict::Decided(_) => return decided,
-        };
+        if !matches!(verdict, Verdict::NotTheirs { .. } | Verdict::Decided(Err(LoginError::Ldap(_)))) {
+            return verdict;
+        }
         let attempt = attempt.clone();
         let outcome = self.run(async move { http.log_in(attempt).await.map_err(LoginError::Http) }).await;
-        Verdict::Decided(outcome.map_err(|last| match earlier {
-            Some(earlier) => LoginError::Several { earlier, last: last.into() },
-            None => last,
+        Verdict::Decided(outcome.map_err(|last| match verdict {
+            Verdict::Decided(Err(LoginError::Ldap(outage))) if outage.is_outage() => {
+                LoginError::AfterLdapOutage { outage, last: last.into() }
+            }
+            Verdict::Decided(Err(earlier)) => LoginError::Several { earlier: earlier.to_string(), last: last.into() },
+            Verdict::NotTheirs { hint: Some(earlier) } if !self.issuers.is_empty() => {
+                LoginError::Several { earlier, last: last.into() }
+            }
+            _ => last,
         }))
     }
 
