@@ -201,11 +201,10 @@ impl QueueLimit {
     pub(crate) fn reached_after(self, meta: &MetaMachine, more: u64) -> Option<String> {
         let queues = meta.replicated_queues();
         let advice = match self {
-            Self::Queues(max) => {
-                (queues + more >= max).then_some("the most that limits.queues allows: delete unused ones, or raise it")
-            }
+            Self::Queues(max) => (queues + more >= max)
+                .then(|| format!("and limits.queues allows {max}: delete unused ones, or raise it")),
             Self::Replicas(max) => (meta.max_replicas() + more >= max)
-                .then_some("all that its members have memory for: delete unused ones, or give the members more memory"),
+                .then(|| format!("and a member has memory for {max} replicas: delete unused ones, or add memory")),
         };
         advice.map(|advice| format!("the cluster has {queues} durable queues, {advice}"))
     }

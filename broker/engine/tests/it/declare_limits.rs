@@ -41,7 +41,7 @@ fn the_queue_limit_refuses_only_new_durable_queues() {
     for at in 0..3 {
         let mut client = cluster.client(at);
         let why = refusal(&mut cluster, &mut client, declare("c", true, false)).expect("refused");
-        let text = "406 PRECONDITION_FAILED - the cluster has 2 durable queues, the most that limits.queues allows: delete \
+        let text = "406 PRECONDITION_FAILED - the cluster has 2 durable queues, and limits.queues allows 2: delete \
                     unused ones, or raise it; queue 'c' is refused";
         assert_eq!(why, text);
         let own = format!("own-{at}");
@@ -70,7 +70,7 @@ fn without_a_queue_limit_the_fullest_member_sets_it() {
     client.declare_with_one_replica(&mut cluster, "c");
     let why = refusal(&mut cluster, &mut other, declare("d", true, false)).expect("refused");
     let text =
-        "406 PRECONDITION_FAILED - the cluster has 3 durable queues, all that its members have memory for: delete";
+        "406 PRECONDITION_FAILED - the cluster has 3 durable queues, and a member has memory for 2 replicas: delete";
     assert!(why.starts_with(text), "{why}");
 }
 
