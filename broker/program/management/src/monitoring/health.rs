@@ -143,11 +143,19 @@ async fn is_quorum_critical(State(management): Shared, _: Caller) -> ApiResult {
     if critical.is_empty() { ok() } else { failed(reason, "queues", json!(critical)) }
 }
 
+/// Checks one protocol, or several with commas between them.
 async fn protocol_listener(State(management): Shared, _: Caller, Path(protocol): Path<String>) -> ApiResult {
-    if management.listeners.iter().any(|(known, _)| *known == listener_protocol(&protocol)) {
+    let active: Vec<&str> = management.listeners.iter().map(|(known, _)| *known).collect();
+    let is_active = |asked: &str| active.contains(&listener_protocol(&asked.to_ascii_lowercase()));
+    let missing: Vec<&str> = protocol.split(',').map(str::trim).filter(|asked| !is_active(asked)).collect();
+    if missing.is_empty() {
         return answer(json!({ "status": "ok", "protocol": protocol }));
     }
-    failed("No active listener", "missing", json!(protocol))
+    // `rabbitmqadmin` cannot read the response without `protocols`.
+    let body = json!({
+        "status": "failed", "reason": "No active listener", "missing": missing.join(","), "protocols": active,
+    });
+    Ok((StatusCode::SERVICE_UNAVAILABLE, axum::Json(body)).into_response())
 }
 
 async fn port_listener(State(management): Shared, _: Caller, Path(port): Path<String>) -> ApiResult {
