@@ -188,6 +188,7 @@ impl Member {
                 self.gather(question, GatherPurpose::Clients { request });
                 return Ok(None);
             }
+            ManagementAction::Logins { member } => return self.ask_for_logins(request, &member).map(|()| None),
             ManagementAction::Counters if has_detailed_reports(self.cluster.metadata()) => {
                 self.gather(ReportQuery::Counters, GatherPurpose::Counters { request });
                 return Ok(None);

@@ -15,7 +15,7 @@
 //! queue of this member's canary. `memory_by_tenant` reports memory by owner, and frees it. `pause_and_inspect_queue`
 //! pauses and inspects a queue. `storable_password_hashes` checks what is stored of a password.
 //! `authorize_queue_access` looks up a queue and checks the user's permission. `message_flow_report` reports the paths
-//! from publishers to consumers.
+//! from publishers to consumers, and `login_counts` a member's logins.
 
 mod access_reports;
 mod authorize_queue_access;
@@ -25,6 +25,7 @@ mod conditional_delete;
 mod import_dry_run;
 mod last_known_member_stats;
 mod list_runtime_parameters;
+mod login_counts;
 mod management_requests;
 mod match_imported_bindings;
 mod memory_by_tenant;
@@ -59,8 +60,9 @@ pub use crate::stats::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
     ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,
     ConsumerReport, ExchangeStats, Growth, HandOver, HandOverStage, LeaderQueueStats, LinkReport, LinkTotals,
-    MemberCounters, MemberStats, MessagePaths, NamedQueues, OwnLink, PathDeliveries, PathEnd, Promotion, QueueUsage,
-    Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
+    LoginCounts, LoginReport, MemberCounters, MemberStats, MessagePaths, NamedQueues, OwnLink, PathDeliveries, PathEnd,
+    Promotion, QueueUsage, Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails,
+    WaitingMessage, ZoneRisk,
 };
 pub use crate::stats::{
     Inspection, InspectionResult, LagSummary, MemoryKind, OwnerMemoryUsage, ProducerStats, QuotaUse, ReaderPosition,

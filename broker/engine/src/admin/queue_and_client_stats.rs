@@ -61,6 +61,7 @@ impl Member {
                 }
             }
             ReportQuery::Counters => parts[0].details.counters = Some(self.cx.counters()),
+            ReportQuery::Logins => parts[0].logins = Some(self.login_report()),
             ReportQuery::MemoryUsage => {
                 for held in self.memory_usage() {
                     next(&mut parts, 32 + held.vhost.len() + held.user.len());

@@ -180,6 +180,7 @@ pub mod manage {
         OwnLinks -> Vec<admin::OwnLink>: ManagementReply::OwnLinks(links) => links;
         LinkParameters { vhosts: Vhosts, only: Option<(Component, String)> } -> Vec<(ParameterName, LinkParameter)>:
             ManagementReply::LinkParameters(parameters) => parameters;
+        Logins { member: String } -> admin::LoginReport: ManagementReply::Logins(report) => report;
         Counters -> Vec<(String, admin::MemberCounters)>: ManagementReply::Counters(counters) => counters;
         Paths { end: PathEnd } = (ManagementAction::Paths(end)) -> Vec<(String, admin::MessagePaths)>:
             ManagementReply::Paths(reports) => reports;

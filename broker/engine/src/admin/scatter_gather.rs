@@ -32,7 +32,7 @@ use crate::leaders::message_peek::Peek;
 use crate::member::Member;
 use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
 use crate::shovels::Shovels;
-use crate::stats::{ConnectionCounts, InspectionResult, OwnerMemoryUsage, ReaderCounts, SessionReport};
+use crate::stats::{ConnectionCounts, InspectionResult, LoginReport, OwnerMemoryUsage, ReaderCounts, SessionReport};
 
 /// How long a request waits for the reports of other members.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -53,6 +53,9 @@ pub(crate) enum GatherPurpose {
         queues: Vec<QueueId>,
     },
     Counters {
+        request: AdminRequestId,
+    },
+    Logins {
         request: AdminRequestId,
     },
     MemoryUsage {
@@ -134,6 +137,7 @@ struct PendingGather {
     sessions: BTreeMap<SessionId, SessionReport>,
     single_active: BTreeMap<QueueId, ConsumerId>,
     counters: Vec<(MemberId, MemberCounters)>,
+    logins: Option<LoginReport>,
     links: Vec<(MemberId, OwnLink)>,
     readers: BTreeMap<QueueId, ReaderCounts>,
 }
@@ -157,6 +161,7 @@ impl PendingGather {
         self.messages.extend(part.messages);
         self.reach += part.reach;
         self.inspection_result = part.findings;
+        self.logins = part.logins;
         self.sessions.extend(part.sessions);
         self.single_active.extend(part.details.single_active);
         self.counters.extend(part.details.counters.map(|counters| (from, counters)));
@@ -233,6 +238,7 @@ impl Member {
             messages: Vec::new(),
             reach: 0,
             inspection_result: None,
+            logins: None,
             sessions: BTreeMap::new(),
             single_active: BTreeMap::new(),
             counters: Vec::new(),
@@ -357,6 +363,14 @@ impl AdminState {
                 GatherPurpose::Counters { request } => {
                     let counters = gathering.counters.into_iter().map(|(member, counters)| (name(member), counters));
                     (*request, ManagementReply::Counters(counters.collect()))
+                }
+                GatherPurpose::Logins { request } => {
+                    let Some(report) = gathering.logins else {
+                        let error = refused(AdminErrorKind::Unavailable, "that member has not responded", "ask again");
+                        cluster.admin_requests.reply(*request, Err(error), cx);
+                        continue;
+                    };
+                    (*request, ManagementReply::Logins(report))
                 }
                 GatherPurpose::MemoryUsage { request } => {
                     let all = gathering.memory_usage.into_iter().map(|(member, held)| (name(member), held));

@@ -16,8 +16,8 @@ use holdfast_machines::meta::{
 use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
 use crate::stats::{
     ArchiveStatus, ClientReport, ExchangeStats, Inspection, InspectionResult, LeaderQueueStats, LinkReport,
-    MemberCounters, MemberStats, MemoryKind, MessagePaths, OwnLink, OwnerMemoryUsage, PathEnd, QueueUsage, QuotaUse,
-    RepairReport, Sample, SessionReport, WaitingMessage, ZoneRisk,
+    LoginReport, MemberCounters, MemberStats, MemoryKind, MessagePaths, OwnLink, OwnerMemoryUsage, PathEnd, QueueUsage,
+    QuotaUse, RepairReport, Sample, SessionReport, WaitingMessage, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -268,6 +268,10 @@ pub enum ManagementAction {
     /// Returns the counters of the members that answer. There are none while members of an earlier release belong to
     /// the cluster.
     Counters,
+    /// Returns the logins at the member of this name.
+    Logins {
+        member: String,
+    },
     /// Returns how many messages pass through an exchange, a queue or a connection: which channels publish them, which
     /// exchanges and queues they reach, and which channels get them. All members are asked for their clients' stats.
     Paths(PathEnd),
@@ -409,6 +413,7 @@ pub enum ManagementReply {
     QueueNames(Vec<QueueName>),
     /// Each member's name and counters.
     Counters(Vec<(String, MemberCounters)>),
+    Logins(LoginReport),
     Totals(Vec<VhostTotals>),
     /// `samples` are in the order of time, each with its time in milliseconds since 1970.
     History {

@@ -3,7 +3,7 @@
 use holdfast_admin_types::SlowCause;
 use holdfast_replica::LogTotals;
 
-use crate::stats::{LagSummary, LinkTotals, ProducerStats, StreamDiskUsage};
+use crate::stats::{LagSummary, LinkTotals, LoginCounts, ProducerStats, StreamDiskUsage};
 
 /// Counters since the member's start, and stats of its present state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,6 +35,7 @@ pub struct Metrics {
     /// Log-ins of AMQP clients.
     pub logins_accepted: u64,
     pub logins_refused: u64,
+    pub http_logins: LoginCounts,
     /// Declarations of queues by clients here, even if the queue existed.
     pub queues_declared: u64,
     /// Queues that clients here created by declaring them.

@@ -9,9 +9,9 @@ use holdfast_machines::ids::{ConsumerId, MessageRef, QueueId, SessionId};
 use crate::stats::{
     CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
     ConnectionCounts, ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeStats, Growth, Inspection,
-    InspectionResult, LeaderQueueStats, MemberCounters, MemberStats, MessagePaths, OwnLink, OwnerMemoryUsage,
-    PathDeliveries, PathEnd, QueueUsage, Rate, ReaderCounts, ReaderPosition, RepairReport, Sample, SessionReport,
-    SocketDetails, StreamDiskUsage, TlsDetails, WaitingMessage, ZoneRisk,
+    InspectionResult, LeaderQueueStats, LoginCounts, LoginReport, MemberCounters, MemberStats, MessagePaths, OwnLink,
+    OwnerMemoryUsage, PathDeliveries, PathEnd, QueueUsage, Rate, ReaderCounts, ReaderPosition, RepairReport, Sample,
+    SessionReport, SocketDetails, StreamDiskUsage, TlsDetails, WaitingMessage, ZoneRisk,
 };
 
 /// A question to a member, which it answers with a report.
@@ -49,6 +49,8 @@ pub(crate) enum ReportQuery {
     /// The consumers of a queue, with their channels and clients.
     Consumers(QueueId),
     Counters,
+    /// Needs [`holdfast_machines::MachineVersion::LOGIN_REPORTS`].
+    Logins,
     /// The shovels and federation links that the member has to run. Needs [`holdfast_machines::MachineVersion::LINKS`].
     Links,
     /// Who holds what. Needs [`holdfast_machines::MachineVersion::MEMORY_USAGE`].
@@ -91,6 +93,8 @@ pub(crate) struct ReportPart {
     pub(crate) details: PartDetails,
     /// A part with these has nothing else, and an encoding of its own.
     pub(crate) memory_usage: Vec<OwnerMemoryUsage>,
+    /// So has a part with this.
+    pub(crate) logins: Option<LoginReport>,
     pub(crate) findings: Option<InspectionResult>,
     pub(crate) sessions: BTreeMap<SessionId, SessionReport>,
 }
@@ -112,6 +116,7 @@ impl Codec for ReportQuery {
                 queue.encode(out);
             }
             Self::Counters => out.u8(22),
+            Self::Logins => out.u8(23),
             Self::Links => out.u8(120),
             Self::MemoryUsage => out.u8(130),
             Self::Inspect { queue, what } => {
@@ -155,6 +160,7 @@ impl Codec for ReportQuery {
             20 => Ok(Self::SomeQueues(Codec::decode(input)?)),
             21 => Ok(Self::Consumers(Codec::decode(input)?)),
             22 => Ok(Self::Counters),
+            23 => Ok(Self::Logins),
             120 => Ok(Self::Links),
             130 => Ok(Self::MemoryUsage),
             140 => Ok(Self::Inspect { queue: Codec::decode(input)?, what: Codec::decode(input)? }),
@@ -225,8 +231,10 @@ macro_rules! fields {
 fields! {
     ReportPart {
         queues, clients, exchanges, history, uses, members, risks, repairs, messages, paths, reach;
-        details, memory_usage, findings, sessions
+        details, memory_usage, logins, findings, sessions
     }
+    LoginReport { clients, http }
+    LoginCounts { accepted, refused }
     SessionReport { member, peer, user, own_name }
     OwnerMemoryUsage { kind, vhost, user, bytes }
     MessagePaths { published, filled, routed, delivered }

@@ -57,3 +57,17 @@ pub struct RepairReport {
     /// When the move began, in milliseconds since 1970; 0 if it has not begun yet.
     pub since_ms: u64,
 }
+
+/// The logins at one member since its start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LoginReport {
+    /// In all messaging protocols.
+    pub clients: LoginCounts,
+    pub http: LoginCounts,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LoginCounts {
+    pub accepted: u64,
+    pub refused: u64,
+}

@@ -29,7 +29,7 @@ pub use holdfast_admin_types::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver, HandOverStage, NamedQueues,
     Promotion, Superseded,
 };
-pub use member_stats_types::{MemberStats, RepairReport, ZoneRisk};
+pub use member_stats_types::{LoginCounts, LoginReport, MemberStats, RepairReport, ZoneRisk};
 pub use message_flow_types::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
 pub use queue_inspection_types::{Inspection, InspectionResult};
 pub use queues_and_exchanges::{ExchangeStats, LeaderQueueStats, SHOWN_BYTES, Sample, WaitingMessage};

@@ -59,6 +59,8 @@ impl MachineVersion {
     /// Queues record how large the properties of each message are, so that they can report the size of the bodies.
     /// Members report details of queues, connections and consumers, and their own counters.
     pub const DETAILED_REPORTS: MachineVersion = MachineVersion(9);
+    /// Members report how many logins they have accepted and refused.
+    pub const LOGIN_REPORTS: MachineVersion = MachineVersion(13);
     /// Dead letters and delayed messages wait while their target queue refuses messages
     /// ([`crate::queue::QueueCommand::OfferDeadLetter`]). Dead letters that wait make their queue not empty, and count
     /// when it decides whether to refuse a client's message. Members ask each other for capacity, and report these

@@ -406,3 +406,20 @@ class Reload(Guard):
         self.assertRaises((ssl.SSLError, ConnectionError), self.cluster.ask_admin, "POST", "/v1/reload", has_certificate=False)
         self.assertEqual(self.cluster.ask_admin("POST", "/v1/reload")[0], 200)
         self.tenant.audited(object="/v1/reload", outcome="success")
+
+
+@column([Amqp, Http])
+class LoginAttempts(Guard):
+    """Monitors see the refused logins at another member."""
+
+    def failed(self) -> dict[str, int]:
+        rows = self.cluster.api("GET", "auth", "attempts", self.cluster.members()[-1]["name"])
+        return {it["protocol"]: it["auth_attempts_failed"] for it in rows}
+
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login, before, name = self.tenant.user(), self.failed(), "http" if protocol is Http else "amqp091"
+        self.refused(protocol(dataclasses.replace(login, password="wrong")))
+        self.assertGreater(self.failed()[name], before[name])
+        self.refused(Http(login), lambda it: it.ask("GET", f"auth/attempts/{self.cluster.members()[0]['name']}"))
+        self.assertEqual(self.cluster.ask("GET", "auth", "attempts", "nobody")[0], 404)

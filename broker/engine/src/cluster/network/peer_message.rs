@@ -558,6 +558,11 @@ impl Codec for PeerMessage {
                     part.encode_with_message_operations(out);
                 })
             }
+            Self::DetailedReport { number, is_last, part } if part.logins.is_some() => tagged(out, 133, |out| {
+                number.encode(out);
+                is_last.encode(out);
+                part.logins.encode(out);
+            }),
             Self::AlarmCauses(causes) => tagged(out, 131, |out| causes.encode(out)),
             Self::DetailedReport { number, is_last, part } => tagged(out, 80, |out| {
                 number.encode(out);
@@ -679,6 +684,11 @@ impl Codec for PeerMessage {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,
                 part: Box::new(ReportPart::decode_with_message_operations(input)?),
+            },
+            133 => Self::DetailedReport {
+                number: Codec::decode(input)?,
+                is_last: Codec::decode(input)?,
+                part: Box::new(ReportPart { logins: Codec::decode(input)?, ..ReportPart::default() }),
             },
             80 => Self::DetailedReport {
                 number: Codec::decode(input)?,

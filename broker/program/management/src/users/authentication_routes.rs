@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Bytes, to_bytes};
-use axum::extract::{Request, State};
+use axum::extract::{Path, Request, State};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use holdfast_access::{LoginRefusal, MAX_TOKEN_BYTES};
-use holdfast_engine::admin::NameSelector;
+use holdfast_engine::admin::request_reply_pairs::manage;
+use holdfast_engine::admin::{LoginCounts, NameSelector};
 use holdfast_server::monitoring::http_request_audit::AuditedRequest;
 use holdfast_server::network::http_server::HttpConnection;
 use holdfast_server::security::passwords::LoginPort;
@@ -29,6 +30,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/holdfast/authenticate", post(authenticate))
         .route("/whoami", get(whoami))
         .route("/auth", get(login_methods))
+        .route("/auth/attempts/{member}", get(attempts))
 }
 
 /// The only route with a body that needs no login.
@@ -65,6 +67,19 @@ async fn authenticate(State(management): Shared, _: Administrator, body: Bytes) 
 
 async fn whoami(Caller { identity, .. }: Caller) -> ApiResult {
     answer(json!({ "name": identity.name, "tags": identity.tags, "is_internal_user": !identity.source.is_external() }))
+}
+
+/// The same counts as in the metrics `rabbitmq_auth_attempts_*`.
+async fn attempts(State(management): Shared, caller: Caller, Path(member): Path<String>) -> ApiResult {
+    caller.need_monitor()?;
+    let report = management.ask(manage::Logins { member }).await?;
+    let row = |protocol: &str, LoginCounts { accepted, refused }| {
+        json!({
+            "protocol": protocol, "auth_attempts": accepted + refused, "auth_attempts_failed": refused,
+            "auth_attempts_succeeded": accepted,
+        })
+    };
+    answer(json!([row("amqp091", report.clients), row("http", report.http)]))
 }
 
 /// Tells tools how people can log in. Needs no user, since tools ask this before the login.

@@ -10,6 +10,7 @@ use crate::RABBITMQ_VERSION;
 use crate::monitoring::lossy_stderr_writer::DROPPED_LINES;
 use crate::security::providers::status::ProviderStatus;
 use crate::storage::disk_metrics::DiskMeter;
+use holdfast_engine::admin::LoginCounts;
 use holdfast_engine::{MessageSizeHistogram, Metrics, PeerTraffic};
 use holdfast_journal::Usage;
 use prometheus_client::collector::Collector;
@@ -141,6 +142,10 @@ pub struct Logins {
 }
 
 impl Logins {
+    pub fn counts(&self) -> LoginCounts {
+        LoginCounts { accepted: self.accepted.load(Ordering::Relaxed), refused: self.refused.load(Ordering::Relaxed) }
+    }
+
     pub fn count(&self, is_accepted: bool) {
         (if is_accepted { &self.accepted } else { &self.refused }).fetch_add(1, Ordering::Relaxed);
     }

@@ -213,6 +213,7 @@ impl Core {
     fn round(&mut self, arrivals: &mut Vec<Queued>) -> Option<Ended> {
         let (now, wall) = (self.services.clock.now(), wall_ms());
         let (began, arrived) = (std::time::Instant::now(), arrivals.len());
+        self.member.set_http_logins(self.services.metrics.http_logins.counts());
         for held in arrivals.drain(..) {
             self.take(held.arrival, now, wall);
         }
