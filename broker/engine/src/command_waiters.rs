@@ -229,8 +229,10 @@ pub(crate) struct PendingDelete {
 pub(crate) enum RestoreContinuation {
     /// Report how many messages the queue has.
     Count,
-    /// Report that the offsets of Kafka's groups are stored.
-    Offsets,
+    /// Report that the offsets of Kafka's groups, or the receipts for dead letters, are stored.
+    Stored,
+    /// The group `from` has reserved these numbers of dead letters. Give the receipts for them to the queue.
+    Receipts { group: RaftGroupId, queue: QueueId, from: RaftGroupId, numbers: Vec<u64> },
     /// Report how far the queue has its lost messages.
     LostProgress,
     /// If the queue has `messages` messages, open it for clients.

@@ -97,6 +97,10 @@ pub struct QueueEntry {
     pub sha256: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<StreamEntry>,
+    /// [`holdfast_machines::queue::DeadLetterNumbering::highest`], for a restore that reads this queue's targets from
+    /// other disks. Groups before [`holdfast_machines::MachineVersion::RESTORED_DEAD_LETTERS`] do not list it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub highest_dead_letters: Vec<u64>,
 }
 
 /// The offsets of a stream. They are text, because JSON readers round large numbers.

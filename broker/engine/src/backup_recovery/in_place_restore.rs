@@ -7,13 +7,15 @@
 //! A step can be repeated at any member if its answer was lost. The group accepts a message only at the next free
 //! position, and clients cannot use the queue before the restore is complete.
 
+use std::collections::BTreeMap;
+
 use holdfast_admin_types::LostProgress;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{
     LinkCommand, MetaCommand, MetaMachine, ParameterName, Placement, QueueType, TopicPermission,
 };
-use holdfast_machines::queue::{LostBatch, QueueCommand, QueueReply, RestoredChunk};
+use holdfast_machines::queue::{LostBatch, QueueCommand, QueueReply, RestoredChunk, RestoredDeadLetter};
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::in_place_stream_restore as streams;
@@ -81,6 +83,14 @@ fn is_missing(TopicPermission { vhost, user, exchange, .. }: &TopicPermission, m
     meta.topic_permissions_of(user, vhost).iter().all(|it| it.exchange != *exchange)
 }
 
+fn need_restored_dead_letters(cluster: &Cluster) -> Result<(), AdminError> {
+    if cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::RESTORED_DEAD_LETTERS) {
+        return Ok(());
+    }
+    let error = "dead letters can be restored once all members run this release";
+    Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade, or wait until this member has heard of it"))
+}
+
 /// What the steps of a restore need. All their state is in the metadata and in the queues' groups.
 pub(crate) struct InPlaceRestore<'a> {
     pub(crate) gateway: &'a mut dyn Gateway,
@@ -118,7 +128,19 @@ impl InPlaceRestore<'_> {
                 };
                 Ok(AdminReply::LostProgress(Box::new(progress)))
             }
-            (RestoreContinuation::Offsets, QueueReply::Taken) => Ok(AdminReply::Done),
+            (RestoreContinuation::Count, QueueReply::Counted { stats, dead_letters }) => {
+                Ok(AdminReply::InPlace { messages: stats.ready + dead_letters, complete: false })
+            }
+            (RestoreContinuation::Receipts { group, queue, from, numbers }, QueueReply::Taken) => {
+                let waiter = Waiter::InPlace { request, continuation: RestoreContinuation::Stored };
+                return self.gateway.ask(
+                    group,
+                    QueueCommand::RestoreReceipts { queue, from, numbers },
+                    waiter,
+                    self.cluster,
+                );
+            }
+            (RestoreContinuation::Stored, QueueReply::Taken) => Ok(AdminReply::Done),
             (RestoreContinuation::LostProgress, _) => Ok(AdminReply::LostProgress(Box::default())),
             _ => Err(gone()),
         };
@@ -133,7 +155,7 @@ impl InPlaceRestore<'_> {
             RestoreStep::StreamsProgress { target } => return streams::progress(&target, self.cluster),
             RestoreStep::Offsets { target, offsets } => {
                 return match streams::offsets(&target, offsets, self.cluster, self.cx)? {
-                    Some((group, command)) => self.ask(request, group, command, RestoreContinuation::Offsets),
+                    Some((group, command)) => self.ask(request, group, command, RestoreContinuation::Stored),
                     None => Ok(Some(AdminReply::Done)),
                 };
             }
@@ -188,8 +210,17 @@ impl InPlaceRestore<'_> {
                 }
                 None => return Ok(Some(AdminReply::Done)),
             },
-            RestoreStep::Progress { target } => return self.fill(request, &target, 0, Vec::new()),
-            RestoreStep::Messages { target, first, messages } => return self.fill(request, &target, first, messages),
+            RestoreStep::Progress { target } => return self.fill(request, &target, 0, Vec::new(), BTreeMap::new()),
+            RestoreStep::Messages { target, first, messages } => {
+                return self.fill(request, &target, first, messages, BTreeMap::new());
+            }
+            RestoreStep::MessagesInTransit { target, first, messages, letters } => {
+                need_restored_dead_letters(self.cluster)?;
+                return self.fill(request, &target, first, messages, letters);
+            }
+            RestoreStep::Receipts { target, source, numbers } => {
+                return self.restore_receipts(request, &target, &source, numbers);
+            }
             RestoreStep::Pause { target } => {
                 if self.cluster.metadata().is_some_and(|meta| meta.version() < MachineVersion::MESSAGE_OPERATIONS) {
                     let error = "queues can be paused once all members run this release";
@@ -274,6 +305,34 @@ impl InPlaceRestore<'_> {
         Ok(None)
     }
 
+    /// The source reserves the numbers first. It may never get these letters, and the queue would then drop new ones.
+    fn restore_receipts(
+        &mut self,
+        request: AdminRequestId,
+        target: &RestoreTarget,
+        source: &str,
+        numbers: Vec<u64>,
+    ) -> StepResult {
+        need_restored_dead_letters(self.cluster)?;
+        let meta = self.cluster.metadata();
+        let Some((group, queue)) = target_of(target, meta)? else { return Ok(Some(COMPLETE)) };
+        let sender = meta.and_then(|meta| {
+            let id = *meta.vhost(&target.vhost)?.queues.get(source).filter(|id| meta.awaits_routes(**id))?;
+            Some((group_of(meta, id)?, id))
+        });
+        let Some((from, sender)) = sender else {
+            let error = format!("no restore of queue '{source}' in vhost '{}' is under way", target.vhost);
+            return Err(refused(
+                AdminErrorKind::NotFound,
+                error,
+                "begin with it, or wait until this member has heard of it",
+            ));
+        };
+        let through = numbers.iter().copied().max().unwrap_or_default();
+        let then = RestoreContinuation::Receipts { group, queue, from, numbers };
+        self.ask(request, from, QueueCommand::ReserveDeadLetterNumbers { queue: sender, through }, then)
+    }
+
     /// Stores the messages, and then asks how many messages the queue has.
     fn fill(
         &mut self,
@@ -281,6 +340,7 @@ impl InPlaceRestore<'_> {
         target: &RestoreTarget,
         first: u64,
         messages: Vec<RestoredMessage>,
+        letters: BTreeMap<u64, RestoredDeadLetter>,
     ) -> StepResult {
         let Some((group, queue)) = target_of(target, self.cluster.metadata())? else { return Ok(Some(COMPLETE)) };
         if !messages.is_empty() {
@@ -288,15 +348,19 @@ impl InPlaceRestore<'_> {
         }
         for (position, RestoredMessage { returns, message }) in (first..).zip(messages) {
             let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
-            self.gateway.notify_sized(
-                group,
-                QueueCommand::Restore { queue, position, returns, message },
-                size,
-                self.cluster,
-            );
+            let command = match letters.get(&position) {
+                Some(letter) => QueueCommand::RestoreDeadLetter { queue, position, letter: Box::new(*letter), message },
+                None => QueueCommand::Restore { queue, position, returns, message },
+            };
+            self.gateway.notify_sized(group, command, size, self.cluster);
         }
+        let count =
+            match self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::WAITING_DEAD_LETTERS) {
+                true => QueueCommand::CountDeadLetters { queue },
+                false => QueueCommand::Stat { queue },
+            };
         // The group answers this request only after it has applied the messages above.
-        self.ask(request, group, QueueCommand::Stat { queue }, RestoreContinuation::Count)
+        self.ask(request, group, count, RestoreContinuation::Count)
     }
 
     fn fill_stream(

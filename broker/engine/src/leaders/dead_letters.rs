@@ -496,6 +496,10 @@ impl DeadLetterPublisher<'_> {
             self.leaders.dead_letters.forget(group);
             return false;
         };
+        // Restored letters have no routes before their restore is complete.
+        if group != self.cluster.local.transient_group() && machine.paused_queues().next().is_some() {
+            return false;
+        }
         let Some(letters) = self.leaders.dead_letters.groups.get(&group) else { return false };
         let line: Vec<DeadLetter> = machine.dead_letters().collect();
         let is_dropped = |number: &u64| !is_in(&line, *number) && machine.dead_letter(*number).is_none();

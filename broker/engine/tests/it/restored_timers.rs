@@ -1,4 +1,4 @@
-//! TTLs, delays and `x-expires` do not run in a restore in place before it is complete.
+//! TTLs, delays, `x-expires` and dead letters wait in a restore in place until it is complete.
 
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::AdminAction;
@@ -7,6 +7,7 @@ use holdfast_machines::codec::Message;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{MetaMachine, Vhost};
+use holdfast_machines::queue::{DeadLetterNumbering, DeathReason, RestoredDeadLetter};
 
 use crate::delays_and_ack_timeouts::declare_exchange;
 use crate::test_cluster::{Cluster, bind, exchange};
@@ -89,4 +90,49 @@ fn timers_start_when_the_restore_is_complete() {
 fn before_an_upgrade_is_complete_due_messages_wait_for_their_routes() {
     let mut cluster = after_an_interrupted_restore(MachineVersion(9));
     cluster.wait("all have arrived", |cluster| ready(cluster, "work") == Some(100));
+}
+
+#[test]
+fn restored_dead_letters_reach_a_queue_unless_it_has_their_receipts() {
+    let mut cluster = Cluster::ready(3);
+    let mut client = cluster.client(0);
+    let to_work = [("x-dead-letter-exchange", FieldValue::text("amq.fanout")), ("x-message-ttl", FieldValue::I32(1))];
+    expect_declared(&mut client, &mut cluster, "retry", true, &to_work);
+    client.declare(&mut cluster, "work");
+    client.call(&mut cluster, 1, bind("work", "amq.fanout", ""));
+    let content: Vhost = metadata(&cluster).vhost("/").unwrap().clone();
+    step(&mut cluster, RestoreStep::BeginVhost { target: target(""), content: content.clone() });
+    for name in ["retry", "work"] {
+        let arguments = metadata(&cluster).queue(content.queues[name]).unwrap().arguments.clone();
+        step(&mut cluster, RestoreStep::BeginQueue { target: target(name), auto_delete: false, arguments });
+    }
+    let letter =
+        |number| RestoredDeadLetter { number, is_parked: number == 5, reason: DeathReason::Rejected, died_ms: 1 };
+    // No letter 8 is restored, so the ready message would get this number when it expires.
+    for _repeated in 0..2 {
+        let (messages, letters) =
+            (vec![RestoredMessage::default(); 4], [(0, letter(7)), (1, letter(5)), (3, letter(6))].into());
+        step(&mut cluster, RestoreStep::MessagesInTransit { target: target("retry"), first: 0, messages, letters });
+        step(
+            &mut cluster,
+            RestoreStep::Receipts { target: target("work"), source: "retry".into(), numbers: vec![6, 8] },
+        );
+        cluster.restart_all();
+        cluster.run_s(5);
+    }
+    for (name, messages) in [("retry", 4), ("work", 0)] {
+        step(&mut cluster, RestoreStep::CompleteQueue { target: target(name), messages });
+    }
+    step(&mut cluster, RestoreStep::CompleteVhost { target: target(""), content });
+    cluster.run_s(5);
+    assert_eq!(["retry", "work"].map(|name| ready(&cluster, name)), [Some(0), Some(3)]);
+    assert!(!cluster.events.iter().any(|event| event.contains("dead letters wait")), "{:#?}", cluster.events);
+}
+
+#[test]
+fn restored_dead_letters_keep_their_order_without_the_jumps_of_recoveries() {
+    const JUMP: u64 = 1 << 40;
+    let numbering = DeadLetterNumbering { highest: vec![9, 2 * JUMP + 4] };
+    let numbers = [1, 9, 10, JUMP + 1, 2 * JUMP + 1, 2 * JUMP + 4, 2 * JUMP + 5];
+    assert_eq!(numbers.map(|it| numbering.translate(it)), [Some(1), Some(9), None, None, Some(10), Some(13), None]);
 }

@@ -9,8 +9,9 @@ use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, code
 use crate::field_table::Arguments;
 use crate::ids::QueueId;
 use crate::meta::{Component, Limits, LinkParameter, StreamRestoreCommand, TopicPermission, Vhost};
-use crate::queue::{RestoredChunk, StreamOutline};
+use crate::queue::{RestoredChunk, RestoredDeadLetter, StreamOutline};
 use bytes::Bytes;
+use std::collections::BTreeMap;
 
 /// The queue or virtual host to restore, and the id of the restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -106,6 +107,15 @@ pub enum RestoreStep {
     CompleteStream { target: RestoreTarget, outline: StreamOutline },
     /// Pauses the deliveries of a queue that is not complete yet.
     Pause { target: RestoreTarget },
+    /// As `Messages`, if some of them were in transit as dead letters. `letters` has these by their messages' numbers.
+    MessagesInTransit {
+        target: RestoreTarget,
+        first: u64,
+        messages: Vec<RestoredMessage>,
+        letters: BTreeMap<u64, RestoredDeadLetter>,
+    },
+    /// Tells a queue that is not complete yet which dead letters it has had from the queue `source` of its virtual host.
+    Receipts { target: RestoreTarget, source: String, numbers: Vec<u64> },
 }
 
 codec_struct! {
@@ -131,6 +141,8 @@ codec_enum!(RestoreStep, "restore step" {
     14 => Chunks { target, chunks },
     15 => CompleteStream { target, outline },
     16 => Pause { target },
+    17 => MessagesInTransit { target, first, messages, letters },
+    18 => Receipts { target, source, numbers },
 });
 
 /// Format version, the first byte of each encoded step. Other versions are refused.

@@ -146,6 +146,9 @@ impl MachineVersion {
     pub const MESSAGE_OPERATIONS: MachineVersion = MachineVersion(11);
     /// Members accept [`crate::in_place_restore_types::RestoreStep::Pause`].
     pub const RESTORED_PAUSES: MachineVersion = MachineVersion(12);
+    /// A virtual host that is restored in place keeps its dead letters in transit
+    /// ([`crate::queue::QueueCommand::RestoreDeadLetter`]). The manifests of backups have their numbering.
+    pub const RESTORED_DEAD_LETTERS: MachineVersion = MachineVersion(13);
     /// Adds [`crate::queue::QueueCommand::Repack`], and the places of repacked messages in snapshots.
     pub const REPACKING: MachineVersion = MachineVersion(12);
     /// Leaders send [`crate::queue::Delivery::was_only_released`].

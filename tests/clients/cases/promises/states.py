@@ -116,6 +116,33 @@ class AmqpDelayed(State):
         until("the delayed messages", lambda: self.tenant.get("queues", self.queue).get("messages") == 3, TIMEOUT)
 
 
+class AmqpInTransit(State):
+    """Dead letters and delayed messages that a queue and a stream have, while they wait for a full queue."""
+
+    lacks: ClassVar = dict.fromkeys(["Move", "Shovel"], "nobody may consume messages in transit")
+
+    def fill(self) -> None:
+        tenant, vhost = self.tenant, self.login.vhost
+        tenant.declare("full", {"x-max-length": 1, "x-overflow": "reject-publish"})
+        tenant.declare("stream", {"x-queue-type": "stream"})
+        tenant.declare("retry", {"x-message-ttl": 1, "x-dead-letter-exchange": "amq.fanout"})
+        tenant.put("exchanges", "later", {"type": "x-delayed-message", "durable": True, "arguments": {"x-delayed-type": "fanout"}})
+        for queue in "q", "full", "stream":
+            tenant.bind(queue, "amq.fanout", "")
+            tenant.bind(queue, "later", "")
+        tenant.cluster.publish(vhost, "retry", "abc")
+        tenant.cluster.publish(vhost, "", "def", "later", headers={"x-delay": 1})
+        until("the queues with space", lambda: tenant.ready("q") == tenant.ready("stream") == 6, TIMEOUT)
+
+    def check(self) -> None:
+        cluster, vhost = self.tenant.cluster, self.login.vhost
+        cluster.publish(vhost, "retry", "g")
+        cluster.publish(vhost, "", "h", "later", headers={"x-delay": 1})
+        for queue in "full", "q":
+            same(b"".join(sorted(it.body for it in cluster.take(vhost, queue, 8))), b"abcdefgh")
+        until("each message once in the stream", lambda: self.tenant.ready("stream") == 8, TIMEOUT)
+
+
 class AmqpStreamOffset(State):
     queue = "log"
     lacks: ClassVar = NO_MESSAGES | OF_A_STREAM
@@ -456,7 +483,7 @@ class HttpProtection(State):
 
 
 ALL: tuple[type[State], ...] = (
-    *(AmqpMessages, AmqpDelayed, AmqpStreamOffset, Amqp1Messages),
+    *(AmqpMessages, AmqpDelayed, AmqpInTransit, AmqpStreamOffset, Amqp1Messages),
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),

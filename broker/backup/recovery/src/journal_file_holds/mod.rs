@@ -19,7 +19,7 @@ use holdfast_journal::{
 };
 use holdfast_machines::codec::{Codec, Message, message_at};
 use holdfast_machines::ids::QueueId;
-use holdfast_machines::{AnyMachine, Machine};
+use holdfast_machines::{AnyMachine, Machine, MachineVersion};
 use holdfast_manifests::manifest::{
     FileEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, PlaceEntry, QueueEntry, RaftGroupCut, StateEntry,
     hex,
@@ -260,6 +260,9 @@ pub(crate) fn state_of<R: EntryReader>(
             }
             state.queues.push(queue);
             continue;
+        }
+        if machine.version() >= MachineVersion::RESTORED_DEAD_LETTERS {
+            queue.highest_dead_letters = machine.dead_letter_numbering(id).highest;
         }
         let mut sum = Sha256::new();
         let messages = machine.messages(id).unwrap_or_default();

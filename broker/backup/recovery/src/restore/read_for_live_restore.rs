@@ -1,6 +1,7 @@
 //! Reads the metadata and a queue's messages from a backup, for a restore into a running cluster.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use holdfast_journal::{
@@ -9,10 +10,10 @@ use holdfast_journal::{
 };
 use holdfast_machines::AnyMachine;
 use holdfast_machines::codec::message_at;
-use holdfast_machines::ids::{MessageRef, QueueId};
+use holdfast_machines::ids::{MessageRef, QueueId, RaftGroupId};
 use holdfast_machines::in_place_restore_types::RestoredMessage;
 use holdfast_machines::meta::MetaMachine;
-use holdfast_machines::queue::QueueMachine;
+use holdfast_machines::queue::{DeadLetterNumbering, QueueMachine, RestoredDeadLetter};
 use holdfast_manifests::manifest::{FileEntry, GroupEntry, Manifest, StateEntry};
 use holdfast_replica::{RaftGroupCopy, group_key};
 
@@ -35,6 +36,10 @@ pub struct OpenCopy<F: FileSystem> {
 pub struct OpenQueue<R> {
     /// The position of each message, and how often it was returned to the queue.
     messages: Vec<Waiting>,
+    /// The messages that were in transit to other queues.
+    dead_letters: BTreeMap<MessageRef, RestoredDeadLetter>,
+    /// See [`QueueMachine::dead_letter_receipts`].
+    pub receipts: BTreeMap<RaftGroupId, Vec<u64>>,
     is_paused: bool,
     places: BTreeMap<u64, Location>,
     reader: R,
@@ -103,6 +108,14 @@ impl<F: FileSystem> OpenCopy<F> {
         Ok(ArchivedGroup { machine, places })
     }
 
+    /// Reads what the manifests of earlier releases do not list. `None` if this copy cannot tell, or its group was taken.
+    pub fn dead_letter_numbering(&self, group: &GroupEntry, queue: QueueId) -> Option<DeadLetterNumbering> {
+        let place = group.place.place().ok().filter(|_| group.holders.contains(&self.member))?;
+        let recovered = self.groups.get(&group_key(place.group, place.incarnation))?.clone();
+        let copy = RaftGroupCopy::<AnyMachine>::read_cut(recovered, &self.reader, place.index).ok()?;
+        Some(copy.machine.queue()?.dead_letter_numbering(queue))
+    }
+
     /// Reads the payloads of its groups.
     pub fn reader(&self) -> &Reader<F> {
         &self.reader
@@ -125,8 +138,8 @@ impl<F: FileSystem> OpenCopy<F> {
 
 #[derive(Clone, Copy)]
 struct Waiting {
-    /// The index of the entry that published the message.
-    published: u64,
+    /// Where the message was published.
+    id: MessageRef,
     content: MessageRef,
     returns: u32,
 }
@@ -136,7 +149,8 @@ impl<R: EntryReader> OpenQueue<R> {
     /// redelivered. Without its group it is empty.
     pub fn archived(group: Option<&mut ArchivedGroup>, queue: QueueId, reader: R) -> Self {
         let Some(ArchivedGroup { machine, places }) = group else {
-            return Self { messages: Vec::new(), is_paused: false, places: BTreeMap::new(), reader, last: None };
+            let (messages, dead_letters, receipts, places) = Default::default();
+            return Self { messages, dead_letters, receipts, is_paused: false, places, reader, last: None };
         };
         machine.forget_gateways();
         Self::new(machine, queue, places.clone(), reader)
@@ -144,10 +158,11 @@ impl<R: EntryReader> OpenQueue<R> {
 
     fn new(machine: &QueueMachine, queue: QueueId, places: BTreeMap<u64, Location>, reader: R) -> Self {
         let is_paused = machine.paused_since_ms(queue).is_some();
-        let waiting =
-            |(at, returns): (MessageRef, u32)| Waiting { published: at.index, content: machine.stored_at(at), returns };
+        let waiting = |(at, returns): (MessageRef, u32)| Waiting { id: at, content: machine.stored_at(at), returns };
         Self {
             messages: machine.waiting(queue).into_iter().map(waiting).collect(),
+            dead_letters: machine.dead_letters_to_restore(queue),
+            receipts: machine.dead_letter_receipts(queue),
             is_paused,
             places,
             reader,
@@ -161,9 +176,16 @@ impl<R: EntryReader> OpenQueue<R> {
         self.is_paused
     }
 
+    /// The dead letters among the messages with these numbers.
+    #[must_use]
+    pub fn dead_letters_in(&self, numbers: Range<u64>) -> BTreeMap<u64, RestoredDeadLetter> {
+        let letter = |number: u64| self.dead_letters.get(&self.messages.get(number as usize)?.id).copied();
+        numbers.filter_map(|number| Some((number, letter(number)?))).collect()
+    }
+
     /// Keeps only the messages that came with entries above `index`.
     pub fn keep_above(&mut self, index: u64) {
-        self.messages.retain(|message| message.published > index);
+        self.messages.retain(|message| message.id.index > index);
     }
 
     #[must_use]

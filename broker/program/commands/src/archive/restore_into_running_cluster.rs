@@ -20,6 +20,7 @@ use super::check_recovery_point::{ChosenPoint, described, named};
 use super::options::failure;
 use super::queues_text;
 use super::work_dir::WorkDir;
+use crate::backup::dead_letter_sources::DeadLetterSources;
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
 use crate::backup::restore_into_running_cluster::{Scope, SourceArgs, vhost_of};
 use crate::backup::select_streams_to_restore::{self, SkippedStreams};
@@ -103,6 +104,9 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     }
     let mut read = read?;
     let queues = read.queues(&plan, claimed.as_ref(), wanted, &meta, scope);
+    if scope.queue.is_none() {
+        runtime.block_on(loader.keep_in_transit(read.dead_letter_sources(&queues, scope)))?;
+    }
     // The successor has the links already.
     let links = Some(&meta).filter(|_| claimed.is_none());
     runtime.block_on(send_queues(&mut loader, scope, &id, &content, links, queues))?;
@@ -242,7 +246,7 @@ impl LoadedRaftGroups {
         wanted: Vec<ArchivedQueue<'a>>,
         meta: &MetaMachine,
         scope: &Scope<'_>,
-    ) -> Vec<(&'a QueueInfo, Messages)> {
+    ) -> Vec<(ArchivedQueue<'a>, Messages)> {
         let (mut queues, mut needs_targets) = (Vec::new(), false);
         for ArchivedQueue { id, info, group } in wanted {
             let mut messages = OpenQueue::archived(self.groups.get_mut(&group), id, self.reader.clone());
@@ -254,12 +258,21 @@ impl LoadedRaftGroups {
             // Dead letters and delayed messages need their target queues, even empty ones.
             let forwards = meta.dead_letter_target(id).is_some() || meta.delayed_exchange(id).is_some();
             needs_targets |= forwards && !messages.is_empty();
-            queues.push((info, messages));
+            queues.push((ArchivedQueue { id, info, group }, messages));
         }
         if claimed.is_some() && scope.queue.is_none() && !needs_targets {
             queues.retain(|(_, messages)| !messages.is_empty());
         }
         queues
+    }
+
+    fn dead_letter_sources(&self, queues: &[(ArchivedQueue<'_>, Messages)], scope: &Scope<'_>) -> DeadLetterSources {
+        let mut sources = DeadLetterSources::default();
+        for (ArchivedQueue { id, info, group }, _) in queues {
+            let numbering = self.groups.get(group).map(|it| it.machine.dead_letter_numbering(*id));
+            sources.add(*group, scope.target_of(&info.name, "").name, numbering.unwrap_or_default());
+        }
+        sources
     }
 
     async fn send_streams(
@@ -295,7 +308,7 @@ async fn send_queues(
     id: &str,
     content: &Vhost,
     links_of: Option<&MetaMachine>,
-    queues: Vec<(&QueueInfo, Messages)>,
+    queues: Vec<(ArchivedQueue<'_>, Messages)>,
 ) -> Result<(), Failure> {
     if scope.queue.is_none() {
         loader.step(RestoreStep::BeginVhost { target: scope.target(id), content: content.clone() }).await?;
@@ -303,10 +316,10 @@ async fn send_queues(
             loader.add_links(&scope.target(id), meta, scope.vhost).await?;
         }
     }
-    for (info, _) in &queues {
+    for (ArchivedQueue { info, .. }, _) in &queues {
         loader.begin(&scope.target_of(&info.name, id), &scope.settings_of(info)).await?;
     }
-    for (info, messages) in queues {
+    for (ArchivedQueue { info, .. }, messages) in queues {
         loader.fill(&scope.target_of(&info.name, id), messages).await?;
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! Commands that verify a backup, or restore from one.
 
+pub(crate) mod dead_letter_sources;
 pub mod restore;
 pub(crate) mod restore_client;
 mod restore_from_files;

@@ -1,11 +1,13 @@
 //! The admin API client with which a restore creates queues in a running cluster and uploads their messages, step by
 //! step.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_admin::{Encoded, StepDone, StreamsProgress, calls};
 use holdfast_journal::EntryReader;
 use holdfast_machines::MachineVersion;
+use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget};
 use holdfast_machines::meta::{Limits, MetaMachine, QueueInfo, Vhost};
 use holdfast_recovery::restore::{OpenQueue, RestoreError};
@@ -13,6 +15,7 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use crate::backup::dead_letter_sources::DeadLetterSources;
 use crate::cluster_client::{ClusterArgs, ClusterCallError, ClusterClient, NotFound, RETRY_EVERY};
 
 /// Approximate size of the messages in one step.
@@ -39,6 +42,8 @@ pub struct RestoreClient {
     members: ClusterClient,
     began: Instant,
     told: Option<Instant>,
+    /// Without any, dead letters return as ready messages.
+    sources: DeadLetterSources,
     /// What this command has restored.
     queues: u64,
     pub messages: u64,
@@ -79,7 +84,14 @@ pub fn refuse_incomplete(meta: &MetaMachine, queue: &QueueInfo) -> Result<(), Fa
 
 impl RestoreClient {
     pub fn new(args: &ClusterArgs) -> Result<Self, Failure> {
-        Ok(Self { members: args.members()?, began: Instant::now(), told: None, queues: 0, messages: 0 })
+        Ok(Self {
+            members: args.members()?,
+            began: Instant::now(),
+            told: None,
+            sources: DeadLetterSources::default(),
+            queues: 0,
+            messages: 0,
+        })
     }
 
     /// Sends a step until it is answered.
@@ -130,6 +142,30 @@ impl RestoreClient {
         self.step(RestoreStep::CompleteVhost { target, content }).await
     }
 
+    /// Lets the messages that these queues had in transit continue on their way. Call it before any queue is filled.
+    pub async fn keep_in_transit(&mut self, sources: DeadLetterSources) -> Result<(), Failure> {
+        if sources.is_empty() || self.machine_version().await? >= MachineVersion::RESTORED_DEAD_LETTERS {
+            self.sources = sources;
+        } else {
+            eprintln!(
+                "dead letters and delayed messages in transit may arrive twice, since not all members run this release"
+            );
+        }
+        Ok(())
+    }
+
+    /// Tells a queue or stream which of the messages in transit it has had.
+    pub async fn send_receipts(
+        &mut self,
+        target: &RestoreTarget,
+        receipts: &BTreeMap<RaftGroupId, Vec<u64>>,
+    ) -> Result<(), Failure> {
+        for step in self.sources.steps_for(target, receipts) {
+            self.later_step(step).await?;
+        }
+        Ok(())
+    }
+
     /// Sends the messages that the queue lacks, and completes it.
     pub async fn fill<R: EntryReader>(
         &mut self,
@@ -139,9 +175,15 @@ impl RestoreClient {
         if queue.is_paused() {
             self.pause(target).await?;
         }
-        let total = queue.len();
+        self.send_receipts(target, &queue.receipts).await?;
+        let (total, keeps_in_transit) = (queue.len(), !self.sources.is_empty());
         let next = |first| {
-            Ok(RestoreStep::Messages { target: target.clone(), first, messages: queue.read(first, STEP_BYTES)? })
+            let (target, messages) = (target.clone(), queue.read(first, STEP_BYTES)?);
+            let letters = queue.dead_letters_in(first..first + messages.len() as u64);
+            Ok(match keeps_in_transit && !letters.is_empty() {
+                true => RestoreStep::MessagesInTransit { target, first, messages, letters },
+                false => RestoreStep::Messages { target, first, messages },
+            })
         };
         let extent = QueueSize { positions: total, messages: total };
         self.send_all(target, extent, next, RestoreStep::CompleteQueue { target: target.clone(), messages: total })

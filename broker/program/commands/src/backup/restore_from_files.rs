@@ -6,13 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_engine::backup::{GroupEntry, Manifest, QueueEntry};
 use holdfast_journal::RealFileSystem;
-use holdfast_machines::ids::QueueId;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget};
 use holdfast_machines::meta::{InternalQueue, MetaMachine, Placement, StreamLayout};
+use holdfast_machines::queue::DeadLetterNumbering;
 use holdfast_recovery::restore::{HoldCopy, OpenCopy, RestoreError, some_queues, usable};
 use holdfast_server::backup::open_backup_files::{hold_in, member_of};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
+use crate::backup::dead_letter_sources::DeadLetterSources;
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
 use crate::backup::restore_into_running_cluster::{Scope, SourceArgs, vhost_of};
 use crate::backup::select_streams_to_restore::{self, SkippedStreams};
@@ -56,6 +58,9 @@ pub async fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure
     }
     if let Some(meta) = &metadata {
         begin(&mut loader, meta, scope, &wanted).await?;
+    }
+    if scope.queue.is_none() {
+        loader.keep_in_transit(copies.dead_letter_sources(&wanted)).await?;
     }
     if !streams.is_empty() && left_out.is_none() {
         stream_restore::begin(&mut loader, &scope.target(&id), layout.unwrap_or_default()).await?;
@@ -210,6 +215,18 @@ impl HoldCopies {
     fn metadata(&mut self, manifest: &Manifest) -> Result<Option<MetaMachine>, Failure> {
         let group = &manifest.groups[0];
         self.of(group, "the metadata (group 0)")?.map(|copy| copy.metadata(group).map_err(damaged)).transpose()
+    }
+
+    fn dead_letter_sources(&self, wanted: &[QueueToRestore<'_>]) -> DeadLetterSources {
+        let mut sources = DeadLetterSources::default();
+        for QueueToRestore { group, queue, target } in wanted.iter().filter(|one| one.queue.messages > 0) {
+            let numbering = match queue.highest_dead_letters.as_slice() {
+                [] => self.own.values().find_map(|copy| copy.dead_letter_numbering(group, QueueId(queue.id))),
+                listed => Some(DeadLetterNumbering { highest: listed.to_vec() }),
+            };
+            sources.add(RaftGroupId(group.place.group), target.name.clone(), numbering.unwrap_or_default());
+        }
+        sources
     }
 
     /// Sends what this command reads of the streams. The one with the metadata does all that needs no other group.

@@ -124,6 +124,7 @@ impl<'a> StreamRestorer<'a> {
     ) -> Result<(), Failure> {
         let Some(stream) = group.machine.stream(original) else { return self.restore_empty(name).await };
         let (target, outline) = (self.target_of(name), stream.outline());
+        self.loader.send_receipts(&target, &group.machine.dead_letter_receipts(original)).await?;
         let read = |index| Ok(reader.read(*group.places.get(&index).ok_or("it is not there")?)?);
         let committed = self.progress.decisions.clone().map(|bytes| Codec::from_bytes(&bytes.into())).transpose();
         let hidden = stream.hidden(&committed.map_err(unreadable_groups)?.unwrap_or_default());

@@ -146,9 +146,11 @@ impl Batch<QueueCommand> {
             QueueCommand::Forward { message, .. }
             | QueueCommand::PublishOnce { message, .. }
             | QueueCommand::Restore { message, .. }
+            | QueueCommand::RestoreDeadLetter { message, .. }
             | QueueCommand::AppendLost { message, .. }
             | QueueCommand::OfferDeadLetter { message, .. }
             | QueueCommand::TakeDeadLetter { message, .. } => 160 + of(message),
+            QueueCommand::RestoreReceipts { numbers, .. } => 64 + 8 * numbers.len(),
             QueueCommand::Settle { spans, .. } => 64 + 16 * spans.len(),
             _ => 64,
         };
@@ -359,6 +361,7 @@ pub fn message_at(payload: &Bytes, sub: u32) -> Result<Message, DecodeError> {
         | QueueCommand::Forward { message, .. }
         | QueueCommand::PublishOnce { message, .. }
         | QueueCommand::Restore { message, .. }
+        | QueueCommand::RestoreDeadLetter { message, .. }
         | QueueCommand::AppendLost { message, .. }
         | QueueCommand::OfferDeadLetter { message, .. }
         | QueueCommand::Survivor { message, .. }

@@ -174,6 +174,13 @@ pub enum QueueCommand {
         /// Expected number of messages.
         messages: u64,
     },
+    /// As `Restore`, for a message that had left its queue as a dead letter. This command and the next two need
+    /// [`MachineVersion::RESTORED_DEAD_LETTERS`].
+    RestoreDeadLetter { queue: QueueId, position: u64, letter: Box<super::RestoredDeadLetter>, message: Message },
+    /// Request. New dead letters get higher numbers, so that no restored receipt matches them. The reply is `Taken`.
+    ReserveDeadLetterNumbers { queue: QueueId, through: u64 },
+    /// Request. Tells a queue that is being restored which dead letters of a group it has had. The reply is `Taken`.
+    RestoreReceipts { queue: QueueId, from: RaftGroupId, numbers: Vec<u64> },
     /// As `Restore`, for a stream. This command and the next two need [`MachineVersion::RESTORED_STREAMS`].
     RestoreChunk { queue: QueueId, chunk: Box<RestoredChunk> },
     /// Request. As `EndRestore`, for a stream. Its next offset then jumps.
@@ -361,6 +368,9 @@ codec_enum!(QueueCommand, "queue command" {
     110 => RestoreChunk { queue, chunk },
     111 => EndStreamRestore { queue, outline },
     112 => RestoreOffsets { queue, records },
+    113 => RestoreDeadLetter { queue, position, letter, message },
+    114 => ReserveDeadLetterNumbers { queue, through },
+    115 => RestoreReceipts { queue, from, numbers },
     19 => DeadLettersStored { spans },
     20 => RaiseVersion { version },
     21 => TakeDeadLetter { queue, from, number, stored, message },
@@ -429,6 +439,9 @@ impl QueueCommand {
             | QueueCommand::AppendLost { queue, .. }
             | QueueCommand::LostProgress { queue, .. }
             | QueueCommand::EndRestore { queue, .. }
+            | QueueCommand::RestoreDeadLetter { queue, .. }
+            | QueueCommand::ReserveDeadLetterNumbers { queue, .. }
+            | QueueCommand::RestoreReceipts { queue, .. }
             | QueueCommand::RestoreChunk { queue, .. }
             | QueueCommand::EndStreamRestore { queue, .. }
             | QueueCommand::RestoreOffsets { queue, .. }

@@ -18,6 +18,7 @@ use super::message_record::MessageRecord;
 use super::numbering_after_recovery::{NUMBERS_PER_INCARNATION, last_number_before};
 use super::pending_dead_letter_counts::{DeadLetterCount, DeadLetterCounts};
 use super::repacking::ToScan;
+use super::restored_dead_letters::RestoredDeadLetter;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum};
 use crate::ids::{MessageRef, QueueId, RaftGroupId};
 use crate::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
@@ -120,6 +121,7 @@ struct PendingDeadLetter {
 /// Reasons that the first release did not have are encoded in the bits above the time of death, which takes at most 43
 /// bits.
 const REASON_SHIFT: u32 = 56;
+const MAX_DIED_MS: u64 = (1 << 43) - 1;
 
 impl Record for PendingDeadLetter {
     type Key = u64;
@@ -199,16 +201,26 @@ impl Codec for DeadLetters {
 impl DeadLetters {
     pub(super) fn add(&mut self, queue: QueueId, dead: DeadMessage, died_ms: u64) {
         self.last += 1;
+        self.insert(self.last, queue, dead, died_ms);
+    }
+
+    /// Adds a letter from a backup. No other letter may have its number.
+    pub(super) fn restore(&mut self, queue: QueueId, message: MessageRecord, letter: RestoredDeadLetter) {
+        self.reserve(letter.number);
+        let number = if letter.is_parked { letter.number | PARKED } else { letter.number };
+        self.insert(number, queue, DeadMessage { message, reason: letter.reason }, letter.died_ms.min(MAX_DIED_MS));
+    }
+
+    /// New letters get higher numbers than `through`.
+    pub(super) fn reserve(&mut self, through: u64) {
+        self.last = self.last.max(through);
+    }
+
+    fn insert(&mut self, number: u64, queue: QueueId, dead: DeadMessage, died_ms: u64) {
         // A dead letter never returns to its queue, so its priority and its time to live are not needed.
         let message = MessageRecord { priority: 0, due_ms: 0, ready_ms: 0, message_group: None, ..dead.message };
         self.counts.add(queue, dead.reason, &message);
-        self.waiting.insert(PendingDeadLetter {
-            number: self.last,
-            queue: queue.0,
-            message,
-            reason: dead.reason,
-            died_ms,
-        });
+        self.waiting.insert(PendingDeadLetter { number, queue: queue.0, message, reason: dead.reason, died_ms });
     }
 
     /// The highest number that was assigned; 0 if there was none.
@@ -234,6 +246,10 @@ impl DeadLetters {
     /// Messages of the dead letters from a queue.
     pub(super) fn of(&self, queue: QueueId) -> impl Iterator<Item = MessageRecord> {
         self.waiting_of(queue).map(|waiting| waiting.message)
+    }
+
+    pub(super) fn letters_of(&self, queue: QueueId) -> impl Iterator<Item = DeadLetter> {
+        self.waiting_of(queue).map(|waiting| waiting.dead_letter())
     }
 
     /// Stops at the queue's last dead letter, so a queue without any costs nothing.
@@ -455,6 +471,11 @@ pub(super) struct DeadLetterOrigin {
 }
 
 impl ReceivedDeadLetters {
+    /// See [`Source::here`].
+    pub(super) fn receipts(&self) -> BTreeMap<RaftGroupId, Vec<u64>> {
+        self.sources.iter().map(|(group, source)| (*group, source.here.iter().copied().collect())).collect()
+    }
+
     pub(super) fn has_had(&self, from: RaftGroupId, number: u64) -> bool {
         self.sources.get(&from).is_some_and(|source| source.has_had(number))
     }

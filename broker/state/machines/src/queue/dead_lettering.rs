@@ -89,6 +89,7 @@ impl QueueMachine {
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
+        self.start_timers_for_dead_letter(id);
         let (now_ms, has_gap, version) = (self.time_ms(), self.has_gap, self.version());
         let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
         // After a gap in the log, the queue refuses nothing: its group may have been told that the letter is stored.
@@ -117,6 +118,7 @@ impl QueueMachine {
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
+        self.start_timers_for_dead_letter(id);
         let now_ms = self.time_ms();
         let Some(queue) = self.queues.get_mut(&id) else { return QueueReply::NoSuchQueue };
         if queue.admit(origin, now_ms) {

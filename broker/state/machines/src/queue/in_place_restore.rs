@@ -1,6 +1,6 @@
 //! Refills a queue with the messages of a backup while the cluster is running.
 //!
-//! Nobody can consume from the queue meanwhile, so its number of ready messages is the number of restored ones.
+//! Nobody can consume from the queue meanwhile, so all its messages and dead letters are restored ones.
 
 use super::effect::QueueReply;
 use super::machine::{QueueMachine, size_of};
@@ -68,8 +68,8 @@ impl Codec for Restore {
 
 impl Queue {
     /// Ends a restore if the queue holds the expected number of messages. True if the restore has ended, now or before.
-    fn end_restore(&mut self, messages: u64) -> bool {
-        if self.ready.len() as u64 == messages {
+    fn end_restore(&mut self, restored: u64, expected: u64) -> bool {
+        if restored == expected {
             self.restore = if self.restore.is_paused() { Restore::Filled } else { Restore::Ended };
         }
         self.restore.has_all()
@@ -104,6 +104,20 @@ impl QueueMachine {
         }
     }
 
+    /// A dead letter may arrive before the queue's leader learns that the restore is complete.
+    pub(super) fn start_timers_for_dead_letter(&mut self, id: QueueId) {
+        if self.version() >= MachineVersion::RESTORED_DEAD_LETTERS {
+            self.start_timers(id);
+        }
+    }
+
+    /// How many messages a queue has received in its restore.
+    pub(super) fn restored_count(&self, id: QueueId) -> u64 {
+        let has_letters = self.version() >= MachineVersion::RESTORED_DEAD_LETTERS;
+        let letters = if has_letters { self.dead_letters_of(id) } else { 0 };
+        self.queues.get(&id).map_or(0, |queue| queue.ready.len() as u64) + letters
+    }
+
     /// Adds a message if it is the next one. Its time to live begins again, but it does not expire before the restore
     /// has ended.
     pub(super) fn restore_message(
@@ -114,8 +128,8 @@ impl QueueMachine {
         returns: u32,
         message: &Message,
     ) {
-        let (now_ms, version) = (self.time_ms(), self.version());
-        let is_next = |queue: &&mut Box<Queue>| !queue.restore.has_all() && position == queue.ready.len() as u64;
+        let (now_ms, version, restored) = (self.time_ms(), self.version(), self.restored_count(id));
+        let is_next = |queue: &&mut Box<Queue>| !queue.restore.has_all() && position == restored;
         let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.stream.is_none()).filter(is_next) else {
             return;
         };
@@ -133,8 +147,9 @@ impl QueueMachine {
     }
 
     pub(super) fn end_restore(&mut self, id: QueueId, messages: u64) -> QueueReply {
+        let restored = self.restored_count(id);
         let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
-        if !queue.end_restore(messages) {
+        if !queue.end_restore(restored, messages) {
             return QueueReply::Stats { stats: queue.stats() };
         }
         self.update_deadline(id);

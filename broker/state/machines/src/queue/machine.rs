@@ -368,6 +368,18 @@ impl QueueMachine {
             QueueCommand::Restore { queue, position, returns, message } => {
                 self.restore_message(at, queue, position, returns, &message);
             }
+            QueueCommand::RestoreDeadLetter { queue, position, letter, message } => {
+                self.version = self.version.max(MachineVersion::RESTORED_DEAD_LETTERS);
+                self.restore_dead_letter(at, queue, position, *letter, &message, effects);
+            }
+            QueueCommand::ReserveDeadLetterNumbers { queue, through } => {
+                self.version = self.version.max(MachineVersion::RESTORED_DEAD_LETTERS);
+                return Some(self.reserve_dead_letter_numbers(queue, through));
+            }
+            QueueCommand::RestoreReceipts { queue, from, numbers } => {
+                self.version = self.version.max(MachineVersion::RESTORED_DEAD_LETTERS);
+                return Some(self.restore_receipts(queue, from, &numbers));
+            }
             QueueCommand::RestoreChunk { queue, chunk } => self.restore_chunk(at, queue, &chunk),
             QueueCommand::EndStreamRestore { queue, outline } => return Some(self.end_stream_restore(queue, *outline)),
             QueueCommand::RestoreOffsets { queue, records } => return Some(self.restore_offsets(queue, records)),

@@ -38,6 +38,7 @@ mod ready_messages;
 mod repacking;
 mod replicated_clock;
 mod restore_after_failover;
+mod restored_dead_letters;
 mod select_k_smallest;
 mod shovel_federation_dedup;
 mod single_active_consumer;
@@ -58,6 +59,7 @@ pub use message_groups::{GroupBy, Grouping, MessageGroupSummary, MessageGroupsRe
 pub use message_rates::{Activity, Meter, Ready};
 pub use repacking::{LiveScan, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};
 pub use restore_after_failover::{LostBatch, LostRecord};
+pub use restored_dead_letters::{DeadLetterNumbering, RestoredDeadLetter};
 pub use shovel_federation_dedup::{IDS_KEPT_MS, MAX_IDS, Provenance};
 pub use stream::{
     BatchHeader, BatchSender, Cleaned, ClosedChunk, MAX_NAMES, NamedConsumer, Pack, Packer, Payload, Producers,

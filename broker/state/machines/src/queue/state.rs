@@ -36,7 +36,7 @@ pub(super) struct Queue {
     pub(super) restore: Restore,
     pub(super) lost_positions: LostPositions,
     /// Dead letters from other queues that were stored here.
-    arrivals: ReceivedDeadLetters,
+    pub(super) arrivals: ReceivedDeadLetters,
     /// The last consumer of this `auto_delete` queue has ended. The queue is deleted once its dead letters are stored.
     pub(super) leaving: bool,
     /// Group time (see `QueueMachine::time_ms`) at which the queue is deleted unless somebody uses it (`x-expires`). It
