@@ -31,7 +31,7 @@ impl<'a, 'b> Unpacker<'a, 'b> {
     ) -> Result<(), E> {
         let (mut content, mut last) = (Vec::new(), 0);
         for part in self.shipment.needed_parts(range, above) {
-            content.extend_from_slice(&self.fetcher.open(&part.id.name(), &part.stored, self.page)?);
+            content.extend_from_slice(&self.fetcher.open_shared(part, self.page)?);
             let mut rest = &content[..];
             while let Some((mut header, after)) = rest.split_at_checked(RECORD_HEADER_BYTES as usize) {
                 let (index, _, length) = (header.get_u64_le(), header.get_u64_le(), header.get_u64_le());

@@ -53,6 +53,16 @@ impl<'a> Fetcher<'a> {
         }
     }
 
+    /// As [`Fetcher::open`], and marks the part if it is damaged.
+    pub fn open_shared(&mut self, part: &SharedPart, page: u64) -> Result<Bytes, Error> {
+        match self.open(&part.id.name(), &part.stored, page) {
+            Err(Error::Damaged { name, why }) => {
+                Err(Error::damaged(&name, format!("{why}; {}", self.archive.mark_damaged(part.id))))
+            }
+            outcome => outcome,
+        }
+    }
+
     fn get(&mut self, name: &str) -> Result<Option<Bytes>, Error> {
         let Some(skipped) = self.expected.iter().position(|(expected, _)| expected == name) else {
             return Ok(self.archive.store.get(name)?);

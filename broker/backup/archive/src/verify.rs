@@ -61,7 +61,7 @@ impl Archive {
             let mut fetcher = Fetcher::new(self);
             new.iter().for_each(|part| fetcher.expect_shared(part));
             for part in new {
-                let content = verified.record(fetcher.open(&part.id.name(), &part.stored, page.number))?;
+                let content = verified.record(fetcher.open_shared(part, page.number))?;
                 verified.bytes += content.map_or(0, |content| content.len() as u64);
             }
         }

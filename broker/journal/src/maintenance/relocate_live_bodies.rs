@@ -328,6 +328,7 @@ impl<F: FileSystem> Journal<F> {
 
     fn report_unreadable(&mut self, unreadable: Vec<(LiveBody, ReadError)>) {
         for (body, error) in unreadable {
+            self.reader().record_failure(&error);
             if self.is_still_there(&body) {
                 let LiveBody { key, index, .. } = body;
                 self.scheduler.pending_report.damaged.push(Damage { key, index, why: error.to_string() });

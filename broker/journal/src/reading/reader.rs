@@ -2,13 +2,14 @@
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::record::{RECORD_HEADER_BYTES, RecordHeader};
+use crate::format::segment::segment_name;
 use crate::types::Location;
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 /// Clones are cheap and see the same segments.
 pub trait EntryReader: Clone + Send + 'static {
@@ -185,17 +186,23 @@ pub struct JournalReader<F: FileSystem> {
     segments: Arc<RwLock<Segments<F::File>>>,
     /// Counts the reads that may wait for the disk.
     read_bytes: Arc<AtomicU64>,
+    /// The segments in which reads have failed.
+    damaged: Arc<Mutex<BTreeSet<u32>>>,
 }
 
 impl<F: FileSystem> Clone for JournalReader<F> {
     fn clone(&self) -> Self {
-        Self { segments: Arc::clone(&self.segments), read_bytes: Arc::clone(&self.read_bytes) }
+        Self {
+            segments: Arc::clone(&self.segments),
+            read_bytes: Arc::clone(&self.read_bytes),
+            damaged: Arc::clone(&self.damaged),
+        }
     }
 }
 
 impl<F: FileSystem> JournalReader<F> {
     pub(crate) fn new(segments: Segments<F::File>) -> Self {
-        Self { segments: Arc::new(RwLock::new(segments)), read_bytes: Arc::default() }
+        Self { segments: Arc::new(RwLock::new(segments)), read_bytes: Arc::default(), damaged: Arc::default() }
     }
 
     /// Tells the kernel exactly what is needed of sorted segments. Its own readahead would go on into the next group.
@@ -221,6 +228,18 @@ impl<F: FileSystem> JournalReader<F> {
         self.read_bytes.swap(0, Ordering::Relaxed)
     }
 
+    pub(crate) fn record_failure(&self, error: &ReadError) {
+        if let ReadError::Damaged { location } | ReadError::Io { location, .. } = error {
+            self.damaged.lock().unwrap_or_else(PoisonError::into_inner).insert(location.segment);
+        }
+    }
+
+    /// The names of the files in which the journal or any clone has met damage since the last call.
+    pub fn take_damaged_files(&self) -> Vec<String> {
+        let numbers = std::mem::take(&mut *self.damaged.lock().unwrap_or_else(PoisonError::into_inner));
+        numbers.into_iter().map(segment_name).collect()
+    }
+
     pub(crate) fn insert(&self, number: u32, segment: Arc<ReadableSegment<F::File>>) {
         self.segments.write().unwrap_or_else(PoisonError::into_inner).insert(number, segment);
     }
@@ -238,7 +257,7 @@ impl<F: FileSystem> EntryReader for JournalReader<F> {
     fn read(&self, location: Location) -> Result<Bytes, ReadError> {
         let segment = self.segment(location.segment).ok_or(ReadError::Gone { location })?;
         self.read_bytes.fetch_add(u64::from(location.len), Ordering::Relaxed);
-        segment.read(location)
+        segment.read(location).inspect_err(|error| self.record_failure(error))
     }
 
     fn read_now(&self, location: Location) -> Option<Result<Bytes, ReadError>> {
@@ -261,7 +280,7 @@ impl<F: FileSystem> EntryReader for JournalReader<F> {
                     None => read.extend(span.locations.iter().map(|at| Err(ReadError::Gone { location: *at }))),
                 }
             }
-            read.pop_front()
+            Some(read.pop_front()?.inspect_err(|error| self.record_failure(error)))
         })
     }
 }

@@ -393,6 +393,7 @@ impl Process<'_> {
         metrics.disk_free_limit_bytes.store(disk_free_limit_bytes(self.config), Ordering::Relaxed);
         let (inbox, lanes) = Inbox::new();
         let (reader, is_blank) = (journal.reader(), !belongs_to_a_cluster(&recovered));
+        let suspect_files = recovered.findings.iter().map(|finding| finding.file.clone()).collect();
         let start = Start {
             boot: BootId(random("boot id")? as u64),
             new_uuid: MemberUuid(random("member id")?),
@@ -412,6 +413,7 @@ impl Process<'_> {
         let mut member = member.with_worker_pool(Box::new(threads));
         let holds = HoldManager::start(journal.file_system().clone(), inbox.control.clone())
             .map_err(|error| internal("cannot start the thread of holds", &error))?;
+        holds.record_damage(suspect_files);
         let (control, kept) = (inbox.control.clone(), holds.clone());
         let scrub_interval = Duration::from_secs(self.config.limits.scrub_interval_seconds);
         let (journal, journal_thread) =

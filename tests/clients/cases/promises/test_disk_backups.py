@@ -1,6 +1,7 @@
 """Backups that are copies of the members' disks."""
 
 import json
+import re
 import shutil
 import ssl
 import subprocess
@@ -11,10 +12,11 @@ from pathlib import Path
 
 import pytest
 
+import servers
 from cases.promises.states import AmqpInTransit
 from cases.promises.tenant import Tenant
 from harness import brokers
-from harness.brokers import PATIENCE
+from harness.brokers import PATIENCE, until
 
 pytestmark = pytest.mark.ci
 
@@ -48,3 +50,29 @@ class DiskBackups(unittest.TestCase):
         AmqpInTransit(tenant).fill()
         self.restore_vhost(tenant.vhost, "copy", self.back_up("b"))
         AmqpInTransit(Tenant(self.cluster, "copy")).check()
+
+    def restart(self) -> None:
+        member = self.cluster.members()[0]
+        self.cluster.kill(member["name"])
+        until("another process", lambda: self.cluster.members()[0]["pid"] not in (member["pid"], None))
+        until("its return", lambda: servers.answers(self.cluster.port))
+
+    def test_backups_restore_after_the_scrub_has_found_a_consumed_message_damaged(self) -> None:
+        self.cluster = self.enterContext(brokers.new_holdfast("rot"))
+        config = Path(self.cluster.members()[0]["config"])
+        config.write_text(re.sub(r"(journalSegmentMib|scrubIntervalSeconds): \d+", r"\1: 1", config.read_text()))
+        self.restart()
+        self.cluster.declare("/", "stream", {"x-queue-type": "stream"})
+        for queue in "kept", "gone":
+            self.cluster.declare("/", queue)
+        self.cluster.publish("/", "gone", [b"." * 10_000 + b"ROTTEN"])
+        self.cluster.publish("/", "kept", [b"." * 100_000] * 35)
+        self.cluster.api("DELETE", "queues", "/", "gone")
+        self.back_up("before")
+        segment = next(it for it in Path(self.cluster.members()[0]["dataDir"]).glob("journal/segment-*") if b"ROTTEN" in it.read_bytes())
+        with segment.open("r+b") as file:
+            file.seek(file.read().index(b"ROTTEN"))
+            file.write(b"S")
+        until("the scrub", lambda: any("its contents have changed" in it.read_text() for it in self.cluster.logs()))
+        self.restore_vhost("/", "copy", self.back_up("after"))
+        self.assertEqual(self.cluster.ready("copy", "kept"), 35)

@@ -17,7 +17,7 @@ pub struct EarlierParts {
     pub(super) ends: VecDeque<u64>,
     /// In the order of the state.
     pub(super) all: Vec<SharedPart>,
-    /// Those that the store still has, by the hashes of their contents.
+    /// Those that the store still has and that are not marked as damaged, by the hashes of their contents.
     pub(super) parts: BTreeMap<Hash, SharedPart>,
     /// The others.
     pub(super) missing: BTreeSet<PartId>,
@@ -28,6 +28,7 @@ pub struct EarlierParts {
 pub struct Inventory {
     page: Option<Page>,
     present: BTreeSet<PartId>,
+    damaged: BTreeSet<PartId>,
     /// From which name to which each listing reached.
     listed: Vec<std::ops::RangeInclusive<String>>,
 }
@@ -59,7 +60,7 @@ impl Inventory {
         earlier.all = state.map(|state| state.parts.clone()).unwrap_or_default();
         earlier.ends = ends_of(&earlier.all).into();
         for part in &earlier.all {
-            if self.has(archive, part.id)? {
+            if self.is_usable(archive, part.id)? {
                 earlier.parts.insert(Hash::of_content(&part.fingerprint), *part);
             } else {
                 earlier.missing.insert(part.id);
@@ -69,12 +70,13 @@ impl Inventory {
         Ok(earlier)
     }
 
-    fn has(&mut self, archive: &Archive, id: PartId) -> Result<bool, Error> {
-        let name = id.name();
-        if !self.present.contains(&id) && !self.listed.iter().any(|span| span.contains(&name)) {
+    fn is_usable(&mut self, archive: &Archive, id: PartId) -> Result<bool, Error> {
+        let (name, mark) = (id.name(), id.mark_name());
+        if !self.listed.iter().any(|span| span.contains(&name) && span.contains(&mark)) {
             // Without its last digit, a name sorts shortly before itself.
             let found = archive.store.list(object_names::SHARED, &name[..name.len() - 1], BATCH)?;
             self.present.extend(found.iter().filter_map(|name| PartId::parse(name)));
+            self.damaged.extend(found.iter().filter_map(|name| PartId::parse_mark(name)));
             self.listed.push(
                 name..=found
                     .get(BATCH - 1)
@@ -82,6 +84,6 @@ impl Inventory {
                     .unwrap_or_else(|| object_names::after(object_names::SHARED, u64::MAX)),
             );
         }
-        Ok(self.present.contains(&id))
+        Ok(self.present.contains(&id) && !self.damaged.contains(&id))
     }
 }

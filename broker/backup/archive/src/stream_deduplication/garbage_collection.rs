@@ -43,7 +43,8 @@ impl Sweep {
         }
         let mut listed = archive.store.list(object_names::SHARED, &self.after, BATCH)?;
         let last = listed.get(BATCH - 1).cloned();
-        listed.retain(|name| PartId::parse(name).is_some_and(|id| id.page < self.end && !self.needed.contains(&id)));
+        let part_of = |name: &str| PartId::parse(name).or_else(|| PartId::parse_mark(name));
+        listed.retain(|name| part_of(name).is_some_and(|id| id.page < self.end && !self.needed.contains(&id)));
         self.deletions.delete(archive, &listed)?;
         match last {
             Some(after) => Ok(Some(Sweep { after, ..self })),

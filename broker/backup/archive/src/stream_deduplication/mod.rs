@@ -12,9 +12,11 @@
 //! |---|---|
 //! | `fingerprint` | recognises a part by its content, or by its stream's index |
 //! | `find_reusable` | finds the parts that a new state can refer to |
+//! | `damage_marks` | keeps new states from referring to a damaged part |
 //! | `split_stream_snapshot` | cuts a state into parts, and seals those that are new |
 //! | `garbage_collection` | deletes the parts that no kept page lists |
 
+mod damage_marks;
 mod find_reusable;
 mod fingerprint;
 mod garbage_collection;

@@ -182,3 +182,20 @@ fn objects_that_cannot_be_deleted_keep_no_others_and_go_later() {
         assert_eq!(BTreeSet::from_iter(source.names()), needed);
     }
 }
+
+#[test]
+fn no_base_refers_to_a_part_that_a_verification_or_a_restore_has_found_damaged() {
+    let finders: [fn(&Source) -> String; 2] = [
+        |source| source.archive.verify(&source.head).unwrap().problems[0].to_string(),
+        |source| restore(&source.archive, &Target::Latest, false).unwrap_err().to_string(),
+    ];
+    for find in finders {
+        let mut source = sharing();
+        let name = shared(&source).pop_first().unwrap();
+        source.store.with_objects(|all| all.insert(name.clone(), "junk".into()));
+        let problem = find(&source);
+        move_window(&mut source);
+        assert!(problem.contains("new backups will not use it"), "{problem}");
+        assert!(!shared(&source).iter().any(|left| left.starts_with(&name)), "the mark goes with its part");
+    }
+}

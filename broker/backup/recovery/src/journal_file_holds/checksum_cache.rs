@@ -3,7 +3,7 @@
 //!
 //! The cache survives restarts. It matters for streams, which keep most of their segments for a long time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use holdfast_journal::{FileSystem, HeldFile, StoredFile, is_segment};
@@ -16,7 +16,7 @@ use super::read_file;
 /// In the journal's directory: the SHA-256 of some JSON, and that JSON. It is only a cache, which older builds ignore.
 const FILE: &str = "backup-checksums";
 /// A file is read again for every backup of this many. A sum that was remembered from before a disk damaged the file
-/// makes each copy of that file unusable.
+/// makes each copy of that file unusable, and the damage may not be known yet.
 const READ_EVERY: u64 = 16;
 /// So much of a segment's start has its random epoch, and so much of its end the last checksums.
 const EDGE_BYTES: u64 = 4096;
@@ -35,6 +35,9 @@ pub struct ChecksumCache {
     /// By name.
     sums: BTreeMap<String, CachedChecksum>,
     backups: u64,
+    /// The segments that are known to be damaged. Each backup reads them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    damaged: BTreeSet<String>,
 }
 
 fn edges_of<F: FileSystem>(hold: &F, name: &str, length: u64) -> io::Result<String> {
@@ -62,11 +65,36 @@ impl ChecksumCache {
     pub fn save<F: FileSystem>(&self, journal: &F) -> io::Result<()> {
         match journal.remove(FILE) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ if self.sums.is_empty() => return Ok(()),
+            _ if self.sums.is_empty() && self.damaged.is_empty() => return Ok(()),
             _ => {}
         }
         let json = serde_json::to_vec(self)?;
         journal.create(FILE, 0)?.write_at(0, &[&Sha256::digest(&json)[..], &json].concat())
+    }
+
+    /// Forgets the sums of these files for good, also on the disk.
+    ///
+    /// # Errors
+    /// Fails if the disk reports an error.
+    pub fn record_damage<F: FileSystem>(&mut self, journal: &F, files: &[String]) -> io::Result<()> {
+        let before = self.damaged.len();
+        self.damaged.extend(files.iter().filter(|name| is_segment(name)).cloned());
+        if self.damaged.len() == before {
+            return Ok(());
+        }
+        self.sums.retain(|name, _| !self.damaged.contains(name));
+        self.damaged.retain(|name| !journal.open(name).is_err_and(|error| error.kind() == io::ErrorKind::NotFound));
+        self.save(journal)?;
+        journal.sync_dir()
+    }
+
+    /// Takes the sums of a clone with which a backup was read. False if one of them is of a file that was found damaged
+    /// meanwhile: that backup must be read again.
+    #[must_use]
+    pub fn adopt(&mut self, mut read: ChecksumCache) -> bool {
+        let outdated = read.sums.extract_if(.., |name, _| self.damaged.contains(name)).count();
+        (self.sums, self.backups) = (read.sums, read.backups);
+        outdated == 0
     }
 
     /// The sum of a file, unless it must be read. The files take turns at that, by their numbers.
@@ -83,7 +111,8 @@ impl ChecksumCache {
             let edges = edges_of(hold, &name, length).ok()?;
             Some((name, CachedChecksum { length, edges, sha256 }))
         };
-        self.sums = files.iter().filter(|file| is_segment(&file.name)).cloned().filter_map(known).collect();
+        let sound = files.iter().filter(|file| is_segment(&file.name) && !self.damaged.contains(&file.name));
+        self.sums = sound.cloned().filter_map(known).collect();
         self.backups += 1;
     }
 }
@@ -115,6 +144,22 @@ mod tests {
                 ever_read.extend(read.iter().map(|file| &file.name));
             }
             assert_eq!(ever_read.len(), count);
+        }
+    }
+
+    #[test]
+    fn damage_outlasts_a_restart_and_a_backup_that_is_being_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let (fs, mut known) = (RealFileSystem::new(dir.path()).unwrap(), ChecksumCache::default());
+        let files = [1, 2].map(|number| file(&fs, &format!("segment-{number:010}.log")));
+        known.keep(&fs, &files);
+        let being_read = known.clone();
+        known.record_damage(&fs, &[files[0].name.clone()]).unwrap();
+        assert!(!known.adopt(being_read));
+        for mut known in [known, ChecksumCache::load(&fs)] {
+            known.keep(&fs, &files);
+            assert_eq!(files.each_ref().map(|file| known.of(&fs, &file.held()).is_some()), [false, true]);
+            assert!(known.adopt(known.clone()));
         }
     }
 

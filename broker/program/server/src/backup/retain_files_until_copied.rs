@@ -53,6 +53,7 @@ enum Job<F> {
     Read(ScanOutcome),
     Order(HoldCommand),
     FreeSpace,
+    Damaged(Vec<String>),
     Callback(Box<dyn FnOnce() + Send>),
     List(oneshot::Sender<std::io::Result<Vec<HoldRecord>>>),
     Renew {
@@ -114,6 +115,13 @@ impl<F: HoldingFileSystem> HoldManager<F> {
     /// Ends all holds because the disk is nearly full.
     pub fn free_space(&self) {
         let _ = self.jobs.send(Job::FreeSpace);
+    }
+
+    /// Makes every later backup read these files of the journal, instead of using their earlier checksums.
+    pub fn record_damage(&self, files: Vec<String>) {
+        if !files.is_empty() {
+            let _ = self.jobs.send(Job::Damaged(files));
+        }
     }
 
     /// Calls `then` on the thread that manages holds, after all earlier orders.
@@ -217,6 +225,12 @@ impl<F: HoldingFileSystem> HoldThread<F> {
                 for hold in self.files.holds().unwrap_or_default() {
                     tracing::error!(backup = hold, "the disk is nearly full: the hold ends, and the backup fails");
                     self.remove_or_warn(&hold, NEARLY_FULL);
+                }
+            }
+            Job::Damaged(files) => {
+                let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+                if let Err(error) = known.record_damage(&self.files, &files) {
+                    tracing::warn!(?files, %error, "damage cannot be recorded for backups: verify those after a restart");
                 }
             }
             Job::Callback(call) => call(),

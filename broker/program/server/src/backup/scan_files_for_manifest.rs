@@ -56,10 +56,14 @@ pub fn read<F: FileSystem>(
         }
         // Several holds may be read at the same time.
         let locked = || known.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut sums = locked().clone();
-        let part =
-            describe(&member, &HoldFileSystem { files: hold, release: hold_release }, &files, &places, &mut sums);
-        *locked() = sums;
+        let hold = HoldFileSystem { files: hold, release: hold_release };
+        let part = loop {
+            let mut sums = locked().clone();
+            let part = describe(&member, &hold, &files, &places, &mut sums);
+            if locked().adopt(sums) {
+                break part;
+            }
+        };
         done(part.map(|part| part.to_bytes()).map_err(|error| error.to_string()));
     };
     std::thread::Builder::new().name("hold-reader".into()).spawn(work).map(drop)

@@ -443,7 +443,9 @@ impl<F: HoldingFileSystem> Writer<F> {
         }
         let maintenance = self.journal.maintenance_report()?;
         *self.metrics.journal_usage.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.journal.usage());
+        self.holds.record_damage(self.journal.reader().take_damaged_files());
         let Some(maintenance) = maintenance else { return Ok(true) };
+        self.holds.record_damage(maintenance.findings.iter().map(|finding| finding.file.clone()).collect());
         if let Some(space) = maintenance.space {
             self.is_low = space.low;
             if space.low {
