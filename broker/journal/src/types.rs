@@ -148,6 +148,8 @@ pub struct Written {
 pub struct MaintenanceReport {
     /// Set after a start, and whenever the free space has changed notably.
     pub space: Option<Space>,
+    /// Comes with `space`: the garbage that the journal will free if it runs short of space.
+    pub collectable_bytes: u64,
     /// Bodies that were moved durably. Answer with [`Op::MovesTaken`] when the new locations are in use.
     pub moves: Option<Moves>,
     /// Groups whose log entries keep mostly unneeded segments on disk. Each group should take a checkpoint and compact

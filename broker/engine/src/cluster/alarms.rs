@@ -54,6 +54,8 @@ pub(crate) struct AlarmState {
     /// When this member last logged that it refused to create an object for want of memory.
     pub(crate) refused_at: Option<Instant>,
     space: Option<Space>,
+    /// See [`MaintenanceReport::collectable_bytes`].
+    pub(crate) collectable_bytes: u64,
     /// Of this member too.
     causes: BTreeMap<MemberId, ReportedCauses>,
     /// Who has caused this member's present memory alarm.
@@ -218,6 +220,7 @@ impl Cluster {
                 cx.event(if space.low { Severity::Error } else { Severity::Info }, text);
             }
             self.alarms.space = Some(space);
+            self.alarms.collectable_bytes = maintenance.collectable_bytes;
             self.alarms.combine(&mut self.network, cx);
         }
     }

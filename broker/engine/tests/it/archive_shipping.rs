@@ -122,6 +122,10 @@ fn a_backlog_that_is_given_up_is_followed_by_a_state_with_only_the_missing_paylo
         publish(&mut cluster, &mut client, "old", 20, 2_000);
         run_s(&mut cluster, 3);
         cluster.archive.hanging = ArchiveLane::ALL.into();
+        if is_disk_short {
+            // The disk limits the backlog only once uploads are overdue.
+            run_s(&mut cluster, 6);
+        }
         for at in (0..3).filter(|_| is_disk_short) {
             let space = Space { total_bytes: 1 << 40, free_bytes: 2 << 20, limit_bytes: 1 << 20, ..Space::default() };
             cluster.input(
@@ -230,4 +234,42 @@ fn a_base_of_many_idle_queues_wakes_none_and_takes_few_objects() {
     assert_eq!(plan(&cluster, &Target::Backup("b".into())).unwrap().places.len(), 102);
     assert_eq!(woken(&cluster), before.0);
     assert!((1..=4).contains(&(parts(&cluster) - before.1)), "{} after {before:?}", parts(&cluster));
+}
+
+fn report_space(cluster: &mut Cluster, free_mib: u64, collectable_bytes: u64) {
+    let (free_bytes, limit_bytes) = (free_mib << 20, 4 << 20);
+    let space =
+        Space { total_bytes: 1 << 30, free_bytes, limit_bytes, reserve_bytes: 2 << 20, low: free_bytes < limit_bytes };
+    let report = MaintenanceReport { space: Some(space), collectable_bytes, ..MaintenanceReport::default() };
+    (0..3).for_each(|at| cluster.input(at, Input::Maintenance(report.clone())));
+}
+
+fn assert_nothing_given_up(cluster: &Cluster, messages: usize) {
+    assert_eq!(cluster.events.iter().find(|event| event.contains("gives up")), None);
+    assert_archived(cluster, &Target::Latest, messages);
+}
+
+#[test]
+fn a_nearly_full_disk_gives_a_working_archive_no_gap() {
+    for free_mib in [6, 3] {
+        let (mut cluster, mut client) = with_queue(archive_settings());
+        run_s(&mut cluster, 3);
+        publish(&mut cluster, &mut client, "m", 150, 1_000);
+        report_space(&mut cluster, free_mib, 0);
+        run_s(&mut cluster, 5);
+        assert_nothing_given_up(&cluster, 150);
+    }
+}
+
+#[test]
+fn during_an_outage_the_backlog_may_take_the_space_of_garbage() {
+    let (mut cluster, mut client) = with_queue(archive_settings());
+    run_s(&mut cluster, 3);
+    cluster.archive.hanging = ArchiveLane::ALL.into();
+    report_space(&mut cluster, 8, 1 << 20);
+    publish(&mut cluster, &mut client, "m", 150, 1_000);
+    run_s(&mut cluster, 7);
+    cluster.resume_archive();
+    run_s(&mut cluster, 8);
+    assert_nothing_given_up(&cluster, 150);
 }

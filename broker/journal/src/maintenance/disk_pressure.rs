@@ -44,6 +44,12 @@ impl<F: FileSystem> Journal<F> {
         self.usage().reclaimable_bytes.saturating_sub(self.accounting().segments().totals().awaited_bytes)
     }
 
+    /// The garbage that pressure can free without any group's help.
+    pub(crate) fn collectable_bytes(&self) -> u64 {
+        let segments = self.accounting().segments();
+        segments.garbage_in(Candidates::below(NEARLY_ALL_LIVE)) + segments.totals().awaited_bytes
+    }
+
     pub(crate) fn is_under_pressure(&self) -> bool {
         self.garbage_bytes() > self.headroom_bytes().max(self.segment_bytes())
     }

@@ -324,6 +324,7 @@ impl<F: FileSystem> Journal<F> {
             }
             (self.scheduler.spare_refused, self.scheduler.own_refused) = (false, false);
             self.scheduler.pending_report.space = Some(space);
+            self.scheduler.pending_report.collectable_bytes = self.collectable_bytes();
         }
         if !self.scheduler.space.has_plenty() || self.scheduler.idle_proof.is_long_idle() {
             self.give_up_spare_files();

@@ -65,7 +65,7 @@ impl Archiver {
 
     /// Called at each of the member's ticks.
     pub(crate) fn tick(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        self.shipping.tick(cluster, cx);
+        self.shipping.tick(self.coordinator.last_status(), cluster, cx);
         let (coordinator, mut parts) = self.split(cluster, cx);
         coordinator.tick(&mut parts);
     }

@@ -126,6 +126,7 @@ pub(crate) struct Totals {
 #[derive(Debug, Default, PartialEq)]
 struct Members {
     numbers: BTreeSet<u32>,
+    size_bytes: u64,
     live_bytes: u64,
 }
 
@@ -187,6 +188,7 @@ impl SegmentTable {
         if let Some(class) = joined {
             let members = self.classes.entry(class).or_default();
             members.live_bytes += after.live_bytes;
+            members.size_bytes += after.size_bytes();
             if left != joined {
                 members.numbers.insert(number);
             }
@@ -195,6 +197,7 @@ impl SegmentTable {
             && let Some(members) = self.classes.get_mut(&class)
         {
             members.live_bytes -= before.live_bytes;
+            members.size_bytes -= before.size_bytes();
             if left != joined && members.numbers.remove(&number) && members.numbers.is_empty() {
                 self.classes.remove(&class);
             }
@@ -233,6 +236,11 @@ impl SegmentTable {
         self.movable(candidates).map(|members| members.live_bytes).sum()
     }
 
+    /// What emptying these segments would free.
+    pub(crate) fn garbage_in(&self, candidates: Candidates) -> u64 {
+        self.movable(candidates).map(|members| members.size_bytes.saturating_sub(members.live_bytes)).sum()
+    }
+
     /// The newest full segment that log entries keep.
     pub(crate) fn newest_pinned(&self, below_part: u64) -> Option<u32> {
         let bands = Class::Pinned { band: 0 }..Class::Pinned { band: below_part / BAND_WIDTH };
@@ -258,6 +266,7 @@ impl SegmentTable {
             let members = classes.entry(class).or_default();
             members.numbers.insert(*number);
             members.live_bytes += used.live_bytes;
+            members.size_bytes += used.size_bytes();
         }
         let totals = Totals {
             live_bytes: self.segments.values().map(|used| used.live_bytes).sum(),

@@ -198,4 +198,9 @@ impl Coordinator {
     pub(super) fn status(&self, cluster: &Cluster, cx: &Cx) -> Option<ArchiveStatus> {
         Some(ArchiveStatus { coordinator: self.main_loop.is_some(), ..self.listener.status(cluster, cx)? })
     }
+
+    /// As the last status broadcast had it.
+    pub(super) fn last_status(&self) -> &ArchiveStatus {
+        self.listener.told()
+    }
 }

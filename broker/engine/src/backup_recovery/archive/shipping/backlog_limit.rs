@@ -5,6 +5,7 @@ use holdfast_journal::Space;
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::RetainedForArchive;
 
+use super::upload_progress::UploadProgress;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::cx::config::MaxBacklog;
@@ -34,7 +35,14 @@ pub(super) struct Limiter {
 }
 
 impl Backlog {
-    fn of(bytes: u64, entries: u64, max: MaxBacklog, space: Option<Space>) -> Self {
+    fn of(
+        bytes: u64,
+        entries: u64,
+        max: MaxBacklog,
+        space: Option<Space>,
+        garbage_bytes: u64,
+        progress: UploadProgress,
+    ) -> Self {
         let space = space.filter(|space| space.total_bytes > 0);
         let configured = match max {
             MaxBacklog::Bytes(bytes) => bytes,
@@ -42,31 +50,36 @@ impl Backlog {
                 space.map_or(UNKNOWN_DISK_BYTES, |space| space.total_bytes) / 100 * u64::from(percent)
             }
         };
-        // The backlog may have half of the space above twice the alarm's threshold. Compaction needs time to free it.
-        let by_disk = space.map_or(u64::MAX, |space| match space.low {
-            true => 0,
-            false => bytes.saturating_add(space.free_bytes).saturating_sub(space.limit_bytes.saturating_mul(2)) / 2,
-        });
+        let by_disk = space.map_or(u64::MAX, |space| progress.max_bytes(space, bytes.saturating_add(garbage_bytes)));
         let by_memory = if entries > MAX_ENTRIES / 4 { bytes.saturating_mul(MAX_ENTRIES) / entries } else { u64::MAX };
         Self { bytes, max_bytes: configured.min(by_disk).min(by_memory) }
     }
 }
 
 impl Limiter {
-    pub(super) fn tick(&mut self, max: MaxBacklog, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn tick(&mut self, max: MaxBacklog, progress: UploadProgress, cluster: &mut Cluster, cx: &mut Cx) {
         let is_due = cx.now >= self.next_count || cluster.alarms.space() != self.space;
         let Some(hosts) = cluster.replicas.hosts_mut().filter(|_| is_due) else { return };
         (self.next_count, self.space) = (cx.now + COUNT_EVERY, cluster.alarms.space());
         let mut kept = RetainedForArchive::default();
         hosts.all().for_each(|host| host.count_retained(&mut kept, cx.now));
         let entries = kept.entries + kept.pinned_payloads;
-        let Backlog { bytes, max_bytes } = Backlog::of(kept.log_bytes() + kept.pinned_bytes, entries, max, self.space);
+        let Backlog { bytes, max_bytes } = Backlog::of(
+            kept.log_bytes() + kept.pinned_bytes,
+            entries,
+            max,
+            self.space,
+            cluster.alarms.collectable_bytes,
+            progress,
+        );
         self.backlog = Backlog { bytes: bytes.min(max_bytes), max_bytes };
-        if bytes <= max_bytes && entries <= MAX_ENTRIES {
+        // A state may take long to ship, so blocked publishers do not wait for it.
+        let pins_prolong_alarm = kept.pinned_payloads > 0 && self.space.is_some_and(|space| space.low);
+        if bytes <= max_bytes && entries <= MAX_ENTRIES && !pins_prolong_alarm {
             return;
         }
         // A state can be shipped again, but a log that is given up leaves a gap.
-        let are_pins = kept.pinned_bytes >= kept.log_bytes() / 4 && kept.pinned_payloads > 0;
+        let are_pins = pins_prolong_alarm || kept.pinned_bytes >= kept.log_bytes() / 4 && kept.pinned_payloads > 0;
         let segment = kept.oldest_segment().filter(|_| max_bytes > 0).unwrap_or(u32::MAX);
         let groups: usize = match are_pins {
             true => hosts.all_mut().map(|host| host.give_up_pins()).sum(),
@@ -112,7 +125,11 @@ mod tests {
             (600, MAX_ENTRIES / 2, fifth, disk(9_000, false), 1_200),
         ];
         for (bytes, entries, max, space, max_bytes) in cases {
-            assert_eq!(Backlog::of(bytes, entries, max, space), Backlog { bytes, max_bytes }, "{max:?} {space:?}");
+            assert_eq!(
+                Backlog::of(bytes, entries, max, space, 0, UploadProgress::Stalled),
+                Backlog { bytes, max_bytes },
+                "{max:?} {space:?}"
+            );
         }
     }
 }

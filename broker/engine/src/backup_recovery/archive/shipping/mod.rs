@@ -8,9 +8,11 @@
 //! | `upload_task` | one order, a job at a time |
 //! | `select_and_read_entries` | entries, an initial state or a later state: what a replica ships for a missing range |
 //! | `backlog_limit` | the limit of what is kept |
+//! | `upload_progress` | how much of a nearly full disk that may take |
 
 mod backlog_limit;
 mod select_and_read_entries;
+mod upload_progress;
 mod upload_task;
 
 use std::collections::BTreeMap;
@@ -29,8 +31,10 @@ use crate::io::archive_upload::ShipJobResult;
 use crate::peer_protocol::archive_shipping::{
     FloorUpdate, ShipError, ShipErrorKind, ShipMessage, ShipOrder, ShipReport,
 };
+use crate::stats::ArchiveStatus;
 pub(crate) use backlog_limit::Backlog;
 use backlog_limit::Limiter;
+use upload_progress::UploadProgress;
 use upload_task::UploadTask;
 
 /// The rest of a larger order is left out, so that it and its report fit into a frame.
@@ -165,9 +169,10 @@ impl LogShipper {
         }
     }
 
-    pub(super) fn tick(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some(max) = cx.config.archive.as_ref().map(|settings| settings.max_backlog) else { return };
-        self.limiter.tick(max, cluster, cx);
+    pub(super) fn tick(&mut self, status: &ArchiveStatus, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(settings) = &cx.config.archive else { return };
+        let progress = UploadProgress::of(status, settings, cluster.time.best_time_ms(cx));
+        self.limiter.tick(settings.max_backlog, progress, cluster, cx);
         if let Some(hosts) = cluster.replicas.hosts_mut() {
             self.lanes.values_mut().for_each(|lane| lane.work.advance(hosts, cx));
         }
