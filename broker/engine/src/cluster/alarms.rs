@@ -114,7 +114,7 @@ impl AlarmState {
         self.cluster.memory && self.blocked.includes(vhost)
     }
 
-    pub(super) fn full_disks(&self) -> impl Iterator<Item = MemberId> {
+    pub(crate) fn full_disks(&self) -> impl Iterator<Item = MemberId> {
         self.full_disks.iter().copied()
     }
 

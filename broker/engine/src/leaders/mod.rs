@@ -20,6 +20,7 @@
 //! | `stream_entry_merging` | the rules of streams; packs their chunks |
 //! | `merge_entries_on_followers` | followers build the same packs, so that these need not be sent |
 //! | `sparse_entry_repacking` | moves the last live messages out of old entries |
+//! | `repacking_space` | how much disk space that may take meanwhile |
 //! | `topic_compaction` | compacts Kafka topics |
 //! | `entry_timestamps` | the time that entries get |
 //! | `oldest_message_age`, `stats_history` | when the oldest messages of queues arrived; an hour of stats |
@@ -50,6 +51,7 @@ mod proposal_linger;
 mod queue_reconciler;
 mod raft_proposals;
 mod read_mqtt_retained;
+mod repacking_space;
 mod send_confirms_and_deliveries;
 mod sparse_entry_repacking;
 mod stats_history;

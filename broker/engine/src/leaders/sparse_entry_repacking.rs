@@ -6,12 +6,14 @@
 //!
 //! The leader looks at its groups in turn. One whose compacted log keeps much more than its messages at two looks in a
 //! row gets a *pass* over the entries that were compacted at the first of them.
+//!
+//! Disk space is freed in segments, which groups share. So while space is short, a pass stops after one segment, and
+//! resumes when the other groups have had their turn.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use holdfast_machines::ids::{MessageRef, RaftGroupId};
-use holdfast_machines::meta::Volume;
 use holdfast_machines::queue::{LiveScan, QueueMachine, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
@@ -22,6 +24,7 @@ use crate::io::Severity;
 use crate::leaders::Leaders;
 use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
+use crate::leaders::repacking_space::RepackingSpace;
 
 const LOOKS_PER_TICK: usize = 64;
 const MESSAGES_PER_TICK: usize = 8192;
@@ -33,12 +36,10 @@ const MIN_STORED_BYTES: u64 = 4 << 10;
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Entries are sparse if they take more than this, in percent of their live messages.
 const SPARSE_PERCENT: u64 = 175;
-/// The same during a disk alarm. Repacking may be what ends it, but takes space before it frees any.
-const SPARSE_PERCENT_IN_ALARM: u64 = 400;
-/// In each interval, a leader takes at most this fraction of a replica's spare space. Other leaders take some too, and
-/// the members' reports are about one interval old.
-const SPACE_FRACTION: u64 = 8;
-const SPACE_INTERVAL: Duration = Duration::from_secs(1);
+/// The same while space is short. Messages that fill 80 % of a volume must not keep its alarm.
+const SPARSE_PERCENT_IN_SHORTAGE: u64 = 115;
+/// The headers of a new entry must not make it sparse.
+const MIN_SAVED_BYTES: u64 = 64;
 /// See [`crate::RepackSettings::is_eager`].
 const EAGER_ONE_IN: u64 = 4;
 
@@ -46,17 +47,14 @@ const EAGER_ONE_IN: u64 = 4;
 struct Usage {
     stored_bytes: u64,
     live_bytes: u64,
-    sparse_percent: u64,
+    is_space_short: bool,
 }
 
 impl Usage {
-    fn of(stored_bytes: u64, live_bytes: u64, cluster: &Cluster) -> Usage {
-        let sparse_percent = if cluster.alarms.cluster.disk { SPARSE_PERCENT_IN_ALARM } else { SPARSE_PERCENT };
-        Usage { stored_bytes, live_bytes, sparse_percent }
-    }
-
     fn is_sparse(self) -> bool {
-        self.stored_bytes * 100 > self.live_bytes * self.sparse_percent
+        let exceeds = |percent: u64| self.stored_bytes * 100 > self.live_bytes * percent;
+        let saves_space = self.stored_bytes >= self.live_bytes + MIN_SAVED_BYTES;
+        exceeds(SPARSE_PERCENT) || self.is_space_short && saves_space && exceeds(SPARSE_PERCENT_IN_SHORTAGE)
     }
 }
 
@@ -70,6 +68,8 @@ struct Watched {
     /// What the messages of the last pass took besides properties and body, on average. The machine does not know the
     /// size of routing keys, so small messages with long keys would seem sparse for ever.
     overhead_bytes: u64,
+    /// Where the last pass has stopped for other groups; 0 if it was complete.
+    resume_at: u64,
 }
 
 /// An entry whose survivors were proposed.
@@ -81,11 +81,16 @@ struct Awaited {
 struct Pass {
     group: RaftGroupId,
     usage: Usage,
+    from: u64,
     up_to: u64,
     scan: LiveScan,
     /// The entries to read next.
     sparse: VecDeque<ScannedEntry>,
     awaited: Option<Awaited>,
+    /// The segment of the first sparse entry.
+    segment: Option<u32>,
+    /// The first sparse entry that is left for the next turn.
+    resume_at: Option<u64>,
     read_messages: u64,
     read_overhead_bytes: u64,
 }
@@ -97,9 +102,9 @@ pub(crate) struct Repacker {
     next_scan: Instant,
     watched: BTreeMap<RaftGroupId, Watched>,
     pass: Option<Pass>,
-    /// What was proposed in the present [`SPACE_INTERVAL`], and when that ends.
-    proposed_bytes: u64,
-    interval_end: Instant,
+    space: RepackingSpace,
+    /// A pass has stopped for other groups, so the next turn follows at once.
+    has_stopped_pass: bool,
 }
 
 /// The machine of a group that may be repacked now.
@@ -109,28 +114,10 @@ fn repackable<'a>(group: RaftGroupId, cluster: &'a Cluster, cx: &Cx) -> Option<&
         .then_some(machine)
 }
 
-/// Repacking must not raise the disk alarm, which also ends backups. During an alarm, it may use half of the limit.
-fn spare_bytes(volume: Volume) -> u64 {
-    let floor = if volume.has_alarm { volume.limit_bytes / 2 } else { volume.limit_bytes / 2 * 3 };
-    volume.free_bytes.saturating_sub(floor)
-}
-
-/// What may be proposed in one [`SPACE_INTERVAL`], by the group's fullest replica. Nothing if a live one has not reported.
-fn allowed_bytes(group: RaftGroupId, cluster: &Cluster) -> u64 {
-    let (live, volumes) = (cluster.member_view().live_members(), cluster.volumes.by_member());
-    let replicas = cluster.metadata().and_then(|meta| meta.group(group)).into_iter().flat_map(|info| info.replicas());
-    let spare = replicas.map(|replica| match volumes.get(&replica.member) {
-        Some(volume) => spare_bytes(*volume),
-        None if live.contains(&replica.member) && !cluster.volumes.has_report_of(replica.member) => 0,
-        None => u64::MAX,
-    });
-    spare.min().unwrap_or(0) / SPACE_FRACTION
-}
-
 fn is_worth_repacking(entry: &ScannedEntry, usage: Usage, cx: &Cx) -> bool {
     let is_original = entry.messages.first().is_some_and(|id| id.index == entry.index);
     let is_sampled = cx.config.repacking.is_eager && is_original && entry.index.is_multiple_of(EAGER_ONE_IN);
-    usage.is_sparse() || is_sampled && usage.sparse_percent == SPARSE_PERCENT
+    usage.is_sparse() || is_sampled && !usage.is_space_short
 }
 
 fn is_live(index: u64, machine: &QueueMachine) -> bool {
@@ -148,10 +135,15 @@ impl Repacker {
     fn look_at(&mut self, group: RaftGroupId, cluster: &Cluster, cx: &Cx) -> Option<Pass> {
         let (machine, compacted) = (repackable(group, cluster, cx)?, cluster.replicas.hosts()?.compacted_log(group)?);
         let overhead_bytes = self.watched.get(&group).map_or(0, |it| it.overhead_bytes).max(SURVIVOR_OVERHEAD_BYTES);
-        let usage = Usage::of(compacted.kept_bytes, machine.live_bytes(overhead_bytes), cluster);
+        let usage = Usage {
+            stored_bytes: compacted.kept_bytes,
+            live_bytes: machine.live_bytes(overhead_bytes),
+            is_space_short: self.space.is_short(group, cluster),
+        };
         let is_due = cx.config.repacking.is_eager || usage.is_sparse() && usage.stored_bytes >= MIN_STORED_BYTES;
         if !is_due {
-            self.watched.get_mut(&group)?.sparse_up_to = None;
+            let watched = self.watched.get_mut(&group)?;
+            (watched.sparse_up_to, watched.resume_at) = (None, 0);
             return None;
         }
         let watched = self.watched.entry(group).or_default();
@@ -159,20 +151,40 @@ impl Repacker {
         if watched.passed == Some((usage, up_to)) {
             return None;
         }
-        let (scan, sparse) = (machine.scan_live(0..=up_to)?, VecDeque::new());
-        Some(Pass { group, usage, up_to, scan, sparse, awaited: None, read_messages: 0, read_overhead_bytes: 0 })
+        let from = std::mem::take(&mut watched.resume_at);
+        let (scan, sparse) = (machine.scan_live(from..=up_to)?, VecDeque::new());
+        Some(Pass {
+            group,
+            usage,
+            from,
+            up_to,
+            scan,
+            sparse,
+            awaited: None,
+            segment: None,
+            resume_at: None,
+            read_messages: 0,
+            read_overhead_bytes: 0,
+        })
     }
 
     fn complete(&mut self, pass: &Pass) {
         let watched = self.watched.entry(pass.group).or_default();
-        watched.passed = Some((pass.usage, pass.up_to));
+        if let Some(index) = pass.resume_at {
+            (watched.resume_at, self.has_stopped_pass) = (index, true);
+            return;
+        }
+        watched.passed = (pass.from == 0).then_some((pass.usage, pass.up_to));
         watched.overhead_bytes = pass.read_overhead_bytes.checked_div(pass.read_messages).unwrap_or_default();
     }
 }
 
 impl Pass {
-    /// Does one tick's work to find more sparse entries. False if the pass has seen all entries.
+    /// Does one tick's work to find more sparse entries. False if the pass has seen all entries, or stops.
     fn search(&mut self, machine: &QueueMachine, cluster: &Cluster, cx: &Cx) -> bool {
+        if self.resume_at.is_some() {
+            return false;
+        }
         if !self.scan.advance(MESSAGES_PER_TICK) {
             return true;
         }
@@ -184,11 +196,13 @@ impl Pass {
             };
             let live_bytes = entry.bytes + entry.messages.len() as u64 * SURVIVOR_OVERHEAD_BYTES;
             let place = cluster.replicas.hosts().and_then(|host| host.place_on_disk(self.group, entry.index));
-            if place
-                .is_some_and(|place| is_worth_repacking(&entry, Usage::of(place.len.into(), live_bytes, cluster), cx))
-            {
-                self.sparse.push_back(entry);
+            let usage = |stored: u32| Usage { stored_bytes: stored.into(), live_bytes, ..self.usage };
+            let Some(place) = place.filter(|place| is_worth_repacking(&entry, usage(place.len), cx)) else { continue };
+            if self.usage.is_space_short && *self.segment.get_or_insert(place.segment) != place.segment {
+                self.resume_at = Some(entry.index);
+                return false;
             }
+            self.sparse.push_back(entry);
         }
         true
     }
@@ -196,9 +210,7 @@ impl Pass {
 
 impl Leaders {
     pub(crate) fn tick_repacking(&mut self, cluster: &Cluster, cx: &mut Cx) {
-        if cx.now >= self.repacking.interval_end {
-            (self.repacking.proposed_bytes, self.repacking.interval_end) = (0, cx.now + SPACE_INTERVAL);
-        }
+        self.repacking.space.tick(cluster, cx.now);
         let pass = self.repacking.pass.take().or_else(|| self.next_pass(cluster, cx));
         self.repacking.pass = pass.and_then(|pass| self.advance_pass(pass, cluster, cx));
     }
@@ -211,7 +223,9 @@ impl Leaders {
         for _ in 0..LOOKS_PER_TICK {
             self.repacking.cursor = groups.next().map(|(group, _)| *group);
             let Some(group) = self.repacking.cursor else {
-                self.repacking.next_scan = cx.now + cx.config.repacking.interval;
+                if !std::mem::take(&mut self.repacking.has_stopped_pass) {
+                    self.repacking.next_scan = cx.now + cx.config.repacking.interval;
+                }
                 break;
             };
             if self.leaderships.is_adopted(group)
@@ -229,8 +243,8 @@ impl Leaders {
         if let Some(awaited) = pass.awaited.as_ref().filter(|awaited| is_live(awaited.index, machine)) {
             return (cx.now < awaited.until).then_some(pass);
         }
-        let allowed_bytes = allowed_bytes(pass.group, cluster);
-        if self.repacking.proposed_bytes >= allowed_bytes {
+        let allowed_bytes = self.repacking.space.allowed_bytes(pass.group, cluster);
+        if self.repacking.space.proposed_bytes >= allowed_bytes {
             return (allowed_bytes > 0).then_some(pass);
         }
         let has_more = !pass.sparse.is_empty() || pass.search(machine, cluster, cx);
@@ -247,8 +261,8 @@ impl Leaders {
     /// Proposes the survivors of the entries that were read. Damage ends the pass, and a later one tries again.
     pub(super) fn sparse_entries_read(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(mut pass) = self.repacking.pass.take_if(|pass| pass.group == group) else { return };
-        let (mut next, allowed_bytes) = (Repack::default(), allowed_bytes(group, cluster));
-        while self.repacking.proposed_bytes + next.bytes() < allowed_bytes {
+        let (mut next, allowed_bytes) = (Repack::default(), self.repacking.space.allowed_bytes(group, cluster));
+        while self.repacking.space.proposed_bytes + next.bytes() < allowed_bytes {
             match self.take_survivors(&mut pass, cluster, cx) {
                 Ok(survivors) => next.append(survivors),
                 Err(ContentUnavailable::OnDisk) => break,
@@ -280,7 +294,8 @@ impl Leaders {
         })?;
         pass.read_messages += entry.messages.len() as u64;
         pass.read_overhead_bytes += survivors.bytes().saturating_sub(entry.bytes);
-        if !is_worth_repacking(&entry, Usage::of(payload.len() as u64, survivors.bytes(), cluster), cx) {
+        let usage = Usage { stored_bytes: payload.len() as u64, live_bytes: survivors.bytes(), ..pass.usage };
+        if !is_worth_repacking(&entry, usage, cx) {
             return Ok(Repack::default());
         }
         pass.awaited = Some(Awaited { index, until: cx.now + APPLY_TIMEOUT });
@@ -289,7 +304,7 @@ impl Leaders {
 
     fn propose_repack(&mut self, group: RaftGroupId, repack: Repack, cluster: &mut Cluster, cx: &mut Cx) {
         if repack.bytes() > 0 {
-            self.repacking.proposed_bytes += repack.bytes();
+            self.repacking.space.proposed_bytes += repack.bytes();
             cx.metrics.repacked_bytes += repack.bytes();
             self.propose_apart(group, repack.into_commands(), cluster, cx);
         }

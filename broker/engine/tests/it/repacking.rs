@@ -14,6 +14,10 @@ const BODY_BYTES: usize = 2000;
 /// Passes batches through the queue `a`, and acknowledges all but one message of each. Returns the bodies of those,
 /// which are back in the queue.
 pub fn leave_survivors(cluster: &mut Cluster, batches: std::ops::Range<usize>) -> Vec<String> {
+    leave_of_each_batch(cluster, batches, 1)
+}
+
+fn leave_of_each_batch(cluster: &mut Cluster, batches: std::ops::Range<usize>, count: usize) -> Vec<String> {
     let (mut client, mut survivors) = (cluster.client(0), Vec::new());
     let (earlier, _) = client.declare(cluster, "a");
     client.consume(cluster, "a", "c", false);
@@ -23,7 +27,7 @@ pub fn leave_survivors(cluster: &mut Cluster, batches: std::ops::Range<usize>) -
             (0..BATCH).map(|at| publish_frames("", "a", false, &format!("{:BODY_BYTES$}", batch * BATCH + at)));
         client.send_bytes(cluster, Vec::from_iter(frames).concat().into());
         let mut received = Vec::from_iter((0..BATCH).map(|_| client.receive(cluster)));
-        survivors.push(received.remove(batch % BATCH).body);
+        survivors.extend((0..count).map(|_| received.remove(batch % received.len()).body));
         received.iter().for_each(|it| client.ack(cluster, it.tag, false));
     }
     client.declare(cluster, "a");
@@ -44,6 +48,11 @@ pub fn expect_repacked(cluster: &mut Cluster, survivors: usize) {
         let bytes = stored_bytes(cluster, at);
         assert!(bytes < 2 * survivors * BODY_BYTES, "m{at} keeps {bytes} bytes for {survivors} messages");
     }
+}
+
+fn report_space(cluster: &mut Cluster, at: usize, free_mib: u64, low: bool) {
+    let space = Space { total_bytes: 1 << 30, free_bytes: free_mib << 20, limit_bytes: 4 << 20, reserve_bytes: 0, low };
+    cluster.input(at, Input::Maintenance(MaintenanceReport { space: Some(space), ..MaintenanceReport::default() }));
 }
 
 fn expect_redelivered(mut client: Client, cluster: &mut Cluster, bodies: &[String]) {
@@ -104,13 +113,24 @@ fn repacking_neither_fills_the_disk_of_a_follower_nor_raises_its_alarm() {
     leave_survivors(&mut cluster, 0..3);
     let follower = (cluster.leader_of(QUEUE).expect("led") + 1) % 3;
     for (free_mib, low, repacks) in [(5, false, false), (2, true, false), (3, true, true)] {
-        let space =
-            Space { total_bytes: 1 << 30, free_bytes: free_mib << 20, limit_bytes: 4 << 20, reserve_bytes: 0, low };
-        cluster.input(
-            follower,
-            Input::Maintenance(MaintenanceReport { space: Some(space), ..MaintenanceReport::default() }),
-        );
+        report_space(&mut cluster, follower, free_mib, low);
         cluster.run_s(35);
-        assert_eq!((0..3).any(|at| cluster.member(at).metrics().repacked_bytes > 0), repacks, "{space:?}");
+        assert_eq!((0..3).any(|at| cluster.member(at).metrics().repacked_bytes > 0), repacks, "{free_mib} MiB");
+    }
+}
+
+#[test]
+fn during_and_after_a_disk_alarm_even_a_fifth_of_an_entry_is_freed() {
+    for (kept, has_ended) in [(6, false), (16, false), (6, true)] {
+        let mut cluster = Cluster::ready(1);
+        let live_bytes = leave_of_each_batch(&mut cluster, 0..3, kept).len() * BODY_BYTES;
+        report_space(&mut cluster, 0, 3, true);
+        cluster.run_s(2);
+        if has_ended {
+            report_space(&mut cluster, 0, 5, false);
+        }
+        cluster.run_s(50);
+        let (stored, written) = (stored_bytes(&cluster, 0), cluster.member(0).metrics().repacked_bytes as usize);
+        assert!(stored.max(written) < live_bytes / 10 * 11, "{stored} stored and {written} written for {live_bytes}");
     }
 }
