@@ -40,6 +40,11 @@ pub use disk::MemoryDisk;
 pub use links::parameter_name;
 pub use regions::Regions;
 
+/// Members that need more rounds without any time passing are in a loop.
+const MAX_ROUNDS_AT_ONCE: usize = 100_000;
+/// The outputs of so many rounds show what that loop does.
+const SHOWN_ROUNDS: usize = 4;
+
 struct Running {
     member: Member,
     dialled: Vec<String>,
@@ -119,6 +124,8 @@ pub struct Cluster {
     pub remote_orders: Vec<(usize, RemoteCommand)>,
     /// The members whose connections to other regions are still to break.
     killed: Vec<usize>,
+    /// The last outputs of members that do not settle.
+    looping: Option<Vec<String>>,
 }
 
 fn address(member: usize) -> String {
@@ -190,6 +197,7 @@ impl Cluster {
             unread: BTreeMap::new(),
             remote_orders: Vec::new(),
             killed: Vec::new(),
+            looping: None,
         };
         for at in 0..count {
             let disk = MemoryDisk::default();
@@ -328,7 +336,10 @@ impl Cluster {
 
     /// Handles all inputs and outputs until nothing is left to do at this time.
     pub fn settle(&mut self) {
-        loop {
+        for rounds_left in (0..MAX_ROUNDS_AT_ONCE).rev() {
+            if rounds_left == SHOWN_ROUNDS {
+                self.looping = Some(Vec::new());
+            }
             let mut busy = false;
             while let Some((at, input)) = self.inputs.pop_front() {
                 busy = true;
@@ -354,6 +365,8 @@ impl Cluster {
                 return;
             }
         }
+        let outputs = self.looping.take().unwrap_or_default();
+        panic!("waited {MAX_ROUNDS_AT_ONCE} rounds for the members to become idle; they repeat {outputs:#?}");
     }
 
     fn is_to_stop(&self, at: usize) -> bool {
@@ -368,6 +381,9 @@ impl Cluster {
         }
         while let Some(output) = self.members[at].as_mut().and_then(|running| running.member.poll()) {
             any = true;
+            if let Some(outputs) = &mut self.looping {
+                outputs.push(format!("m{at}: {output:?}").chars().take(200).collect());
+            }
             self.carry_out(at, output);
         }
         any
