@@ -6,18 +6,18 @@
 //! A point of the archive closes the effect barrier too, for a short *pause*. Pauses and backups know nothing of each
 //! other: the effect barrier is open while neither closes it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId};
 use holdfast_machines::queue::QueueEffect;
 use holdfast_machines::time::{Duration, Instant};
-use holdfast_machines::{impossible, invariant, planted_bug};
+use holdfast_machines::{Machine, MachineVersion, impossible, invariant, planted_bug};
 
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
-use crate::peer_protocol::backup_barrier::{LedRaftGroupPlace, RaftGroupCut};
+use crate::peer_protocol::backup_barrier::{LedRaftGroupPlace, RaftGroupCut, ReplicaTerm};
 
 /// The effect barrier opens by itself after this time, in case the coordinator has failed. The coordinator gives up a
 /// little earlier.
@@ -29,7 +29,7 @@ const OVER: usize = 16;
 
 struct Closed {
     until: Instant,
-    /// The place in each group's log, recorded once the leadership is proven.
+    /// The place in each group's log, recorded once the leadership is proven or the group is idle.
     places: BTreeMap<RaftGroupId, RaftGroupCut>,
     /// The groups in the metadata at the recorded place in group 0's log.
     groups: Vec<RaftGroupId>,
@@ -182,6 +182,31 @@ impl EffectBarrier {
         engaged
     }
 
+    /// The terms of the queues' replicas here, ascending by group. While the effect barrier is closed, the place of an
+    /// idle leader is recorded.
+    pub(crate) fn replica_terms(&mut self, replicas: &Replicas) -> Vec<ReplicaTerm> {
+        let is_understood = replicas.metadata().is_some_and(|meta| meta.version() >= MachineVersion::IDLE_BARRIERS);
+        let Some(hosts) = replicas.hosts().filter(|_| is_understood) else { return Vec::new() };
+        let awake: BTreeSet<RaftGroupId> = hosts.awake_groups().collect();
+        let terms = hosts.groups().filter(|group| *group != RaftGroupId::META).filter_map(|group| {
+            let position = hosts.replica_position(group)?;
+            let (incarnation, term) = (position.incarnation, position.term);
+            let mut place = RaftGroupCut { group, incarnation, term, index: hosts.commit(group) };
+            let voters = match position.leads.as_slice() {
+                [voters] if !awake.contains(&group) && hosts.is_leading(group) => voters.clone(),
+                _ => Vec::new(),
+            };
+            if let Some(closed) = self.closed.as_mut().filter(|_| !voters.is_empty()) {
+                let kept =
+                    closed.places.get(&group).filter(|kept| (kept.incarnation, kept.term) == (incarnation, term));
+                place = kept.copied().unwrap_or(place);
+                closed.places.insert(group, place);
+            }
+            Some(ReplicaTerm { place, generation: position.generation, voters })
+        });
+        terms.collect()
+    }
+
     /// As [`places_now`], while the effect barrier is closed. A group's place is recorded once its leadership is
     /// proven, and stays the same for the rest of the term. The second result lists the groups at group 0's recorded
     /// place, if this member leads group 0.
@@ -189,9 +214,10 @@ impl EffectBarrier {
         &mut self,
         replicas: &Replicas,
         leaders: &KnownLeaders,
+        terms: &[ReplicaTerm],
         cx: &Cx,
     ) -> (Vec<LedRaftGroupPlace>, Vec<RaftGroupId>) {
-        let mut led = places_now(replicas, leaders, cx);
+        let mut led = places_now(replicas, leaders, terms, cx);
         let shown: Vec<RaftGroupId> = match replicas.metadata() {
             Some(meta) => meta.groups().map(|(group, _)| group).filter(|group| *group != RaftGroupId::META).collect(),
             None => Vec::new(),
@@ -207,8 +233,7 @@ impl EffectBarrier {
                     one.place = *kept;
                     // Only the leadership must be proven again. The metadata were already applied up to this place when
                     // it was recorded.
-                    let host = replicas.hosts();
-                    one.proven = host.is_some_and(|host| host.may_emit(group, cx.now));
+                    one.proven = has_lease(group, replicas, terms, cx);
                 }
                 _ if one.proven => {
                     closed.places.insert(group, one.place);
@@ -233,8 +258,19 @@ pub(crate) enum Engagement {
     Over,
 }
 
+/// Wakes a group that has none, unless `terms` has it as idle: the coordinator then proves its leadership.
+fn has_lease(group: RaftGroupId, replicas: &Replicas, terms: &[ReplicaTerm], cx: &Cx) -> bool {
+    let is_idle = terms.binary_search_by_key(&group, |it| it.place.group).is_ok_and(|at| !terms[at].voters.is_empty());
+    !is_idle && replicas.hosts().is_some_and(|hosts| hosts.may_emit(group, cx.now))
+}
+
 /// The present place in the log of each group led here, and whether the leadership is proven.
-pub(crate) fn places_now(replicas: &Replicas, leaders: &KnownLeaders, cx: &Cx) -> Vec<LedRaftGroupPlace> {
+pub(crate) fn places_now(
+    replicas: &Replicas,
+    leaders: &KnownLeaders,
+    terms: &[ReplicaTerm],
+    cx: &Cx,
+) -> Vec<LedRaftGroupPlace> {
     let Some(host) = replicas.hosts() else { return Vec::new() };
     let led = leaders.own_terms().filter_map(|(group, term)| {
         let key = host.key(*group)?;
@@ -244,7 +280,7 @@ pub(crate) fn places_now(replicas: &Replicas, leaders: &KnownLeaders, cx: &Cx) -
         // The barrier also needs the list of groups at group 0's place. This member has that list only if it has
         // applied group 0 up to the commit index.
         let is_whole = *group != RaftGroupId::META || host.applied(*group) == place.index;
-        Some(LedRaftGroupPlace { place, proven: is_whole && host.may_emit(*group, cx.now) })
+        Some(LedRaftGroupPlace { place, proven: is_whole && has_lease(*group, replicas, terms, cx) })
     });
     led.collect()
 }

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::ids::{RaftGroupId, ReplicaId};
 pub use holdfast_manifests::manifest::RaftGroupCut;
 
 /// A group that the answering member leads.
@@ -14,6 +14,16 @@ pub(crate) struct LedRaftGroupPlace {
     pub place: RaftGroupCut,
     /// Whether a majority confirmed the leadership in that term when the leader answered.
     pub proven: bool,
+}
+
+/// A replica of the answering member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ReplicaTerm {
+    /// Its index counts only for an idle leader.
+    pub place: RaftGroupCut,
+    pub generation: u32,
+    /// Empty unless the replica leads an idle group.
+    pub voters: Vec<ReplicaId>,
 }
 
 /// `barrier` is a random number that identifies one attempt.
@@ -25,6 +35,8 @@ pub(crate) enum BarrierMessage {
     /// Answers `Ask`. While the effect barrier is closed, the leader of group 0 lists in `groups` the other groups that
     /// the metadata contain at the place where the barrier cuts group 0.
     Answer { barrier: u64, round: u32, busy: bool, led: Vec<LedRaftGroupPlace>, groups: Vec<RaftGroupId> },
+    /// Comes before `Answer`, in one or more parts. Needs [`holdfast_machines::MachineVersion::IDLE_BARRIERS`].
+    Terms { barrier: u64, round: u32, replicas: Vec<ReplicaTerm> },
     /// Ends the attempt, and lets the held effects go out. If the cut has places, the receiver holds its files under
     /// this name for `hold_ms`.
     End { barrier: u64, hold: String, hold_ms: u64, cut: Vec<RaftGroupCut> },
@@ -50,6 +62,18 @@ impl Codec for LedRaftGroupPlace {
     }
 }
 
+impl Codec for ReplicaTerm {
+    fn encode(&self, out: &mut Writer) {
+        self.place.encode(out);
+        self.generation.encode(out);
+        self.voters.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        Ok(Self { place: Codec::decode(input)?, generation: Codec::decode(input)?, voters: Codec::decode(input)? })
+    }
+}
+
 impl Codec for BarrierMessage {
     fn encode(&self, out: &mut Writer) {
         match self {
@@ -66,6 +90,12 @@ impl Codec for BarrierMessage {
                 busy.encode(out);
                 led.encode(out);
                 groups.encode(out);
+            }
+            Self::Terms { barrier, round, replicas } => {
+                out.u8(8);
+                out.fixed64(*barrier);
+                round.encode(out);
+                replicas.encode(out);
             }
             Self::End { barrier, hold, hold_ms, cut } => {
                 out.u8(3);
@@ -120,6 +150,7 @@ impl Codec for BarrierMessage {
             5 => Self::Manifest { barrier, hold: Codec::decode(input)?, manifest: input.bytes()? },
             6 => Self::Stored { barrier, outcome: outcome(input, |_| Ok(()))? },
             7 => Self::Release { barrier, hold: Codec::decode(input)? },
+            8 => Self::Terms { barrier, round: Codec::decode(input)?, replicas: Codec::decode(input)? },
             tag => return Err(DecodeError::UnknownTag { what: "barrier message", tag }),
         })
     }
@@ -152,6 +183,11 @@ pub(crate) fn samples() -> Vec<BarrierMessage> {
             busy: false,
             led: vec![LedRaftGroupPlace { place, proven: true }],
             groups: vec![RaftGroupId(1), RaftGroupId(u64::MAX)],
+        },
+        BarrierMessage::Terms {
+            barrier: 1,
+            round: 3,
+            replicas: vec![ReplicaTerm { place, generation: 2, voters: vec![ReplicaId::default()] }],
         },
         BarrierMessage::End { barrier: 1, hold: "nightly".into(), hold_ms: 60_000, cut: vec![place] },
         BarrierMessage::Sealed { barrier: 1, part: Ok(Bytes::from_static(b"{}")) },

@@ -57,13 +57,15 @@ fn a_barrier_covers_all_confirmed_messages() {
 }
 
 #[test]
-fn a_barrier_includes_quiesced_groups() {
+fn a_barrier_includes_quiesced_groups_without_waking_them() {
     let (mut cluster, _client) = loaded();
     cluster.run(Duration::from_secs(20));
     let host = cluster.member(0).host().expect("started");
     assert!(host.status(QUEUE).is_some_and(|status| status.quiesced), "asleep");
-    let report = ask(&mut cluster, 1, "b1", false).expect("it wakes");
-    assert_eq!(report.places.len(), 2);
+    let report = ask(&mut cluster, 1, "b1", false).expect("its replicas are in one term");
+    let host = cluster.member(0).host().expect("started");
+    assert_eq!((report.places.len(), report.places[1].index), (2, host.applied(QUEUE)));
+    assert!(host.status(QUEUE).is_some_and(|status| status.quiesced), "still asleep");
 }
 
 #[test]

@@ -85,6 +85,8 @@ impl MachineVersion {
     pub const CLOSED_QUEUES: MachineVersion = MachineVersion(10);
     /// Members make points and ship their logs to an archive.
     pub const ARCHIVE: MachineVersion = MachineVersion(9);
+    /// A backup's barrier wakes no idle group: members report the terms of their replicas instead.
+    pub const IDLE_BARRIERS: MachineVersion = MachineVersion(13);
     /// Archive format 2: the bases of a stream share its unchanged parts.
     pub const SHARED_PARTS: MachineVersion = MachineVersion(10);
     /// Half of a shared part's fingerprint is a hash of its stream's index. An older member would upload it again.

@@ -6,7 +6,7 @@
 //!
 //! The coordinator asks the members in rounds. An answer lists the groups that the member leads, their commit indexes,
 //! and whether a majority has proven the leadership. At first, the effect barrier is open, and rounds are repeated
-//! until the leadership of every group was proven once. This wakes idle groups without any delay for clients. The next
+//! until the leadership of every group was proven once. Elections therefore cause no delay for other clients. The next
 //! round closes the effect barrier on every member, so that all effects are held back. The place of each group is its
 //! leader's commit index.
 //!
@@ -20,7 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::time::{Duration, Instant};
 
-use crate::peer_protocol::backup_barrier::{LedRaftGroupPlace, RaftGroupCut};
+use super::idle_leaders::IdleLeaders;
+use crate::peer_protocol::backup_barrier::{LedRaftGroupPlace, RaftGroupCut, ReplicaTerm};
 
 /// Every group must have a proven leader within this time. An election takes less.
 const PREPARE_WITHIN: Duration = Duration::from_secs(5);
@@ -78,6 +79,7 @@ pub(crate) struct Attempt {
     seen: BTreeSet<RaftGroupId>,
     /// For each group, the answer with the highest term in the present collection.
     led: BTreeMap<RaftGroupId, (MemberId, LedRaftGroupPlace)>,
+    idle: IdleLeaders,
     /// The groups in the metadata at the place of group 0.
     listed: Option<BTreeSet<RaftGroupId>>,
     /// The places of the previous collection, which the present one must confirm.
@@ -94,20 +96,33 @@ impl Attempt {
         if round < self.collected_from {
             return;
         }
-        for one in led {
-            let group = one.place.group;
-            if one.proven {
-                self.seen.insert(group);
+        led.into_iter().for_each(|one| self.record(from, one, &groups));
+    }
+
+    pub fn terms_reported(&mut self, from: MemberId, round: u32, replicas: Vec<ReplicaTerm>) {
+        if round < self.collected_from {
+            return;
+        }
+        for replica in replicas {
+            if let Some((leader, place)) = self.idle.add(from, replica) {
+                self.record(leader, LedRaftGroupPlace { place, proven: true }, &[]);
             }
-            let worse = |(_, before): &(MemberId, LedRaftGroupPlace)| {
-                (before.place.term, before.proven) < (one.place.term, one.proven)
-            };
-            if self.led.get(&group).is_none_or(worse) {
-                if group == RaftGroupId::META && self.closed_at.is_some() && one.proven {
-                    self.listed = Some(groups.iter().copied().collect());
-                }
-                self.led.insert(group, (from, one));
+        }
+    }
+
+    fn record(&mut self, from: MemberId, one: LedRaftGroupPlace, groups: &[RaftGroupId]) {
+        let group = one.place.group;
+        if one.proven {
+            self.seen.insert(group);
+        }
+        let worse = |(_, before): &(MemberId, LedRaftGroupPlace)| {
+            (before.place.term, before.proven) < (one.place.term, one.proven)
+        };
+        if self.led.get(&group).is_none_or(worse) {
+            if group == RaftGroupId::META && self.closed_at.is_some() && one.proven {
+                self.listed = Some(groups.iter().copied().collect());
             }
+            self.led.insert(group, (from, one));
         }
     }
 
@@ -121,6 +136,7 @@ impl Attempt {
     fn begin_collection(&mut self, now: Instant) -> Step {
         self.collected_from = self.round + 1;
         self.led.clear();
+        self.idle = IdleLeaders::default();
         self.listed = None;
         self.ask(now)
     }

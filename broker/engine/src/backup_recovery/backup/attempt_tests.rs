@@ -233,3 +233,30 @@ fn a_barrier_does_not_wait_for_deleted_groups() {
     cluster.groups = metadata_now;
     assert_eq!(indexes(&cluster.next(&mut attempt, 6)), [(0, 100), (1, 101), (2, 102)]);
 }
+
+#[test]
+fn an_idle_leader_needs_a_majority_of_its_voters_in_its_term_in_each_collection() {
+    let (mut cluster, mut attempt) = (Shown::new(1), begun(false));
+    cluster.set(1, 1, 4, 101, false);
+    let voters = MEMBERS.map(|member| holdfast_machines::ids::ReplicaId { member, generation: 0 });
+    let report = |attempt: &mut Attempt, member, round, term, generation| {
+        let place =
+            RaftGroupCut { group: RaftGroupId(1), incarnation: Incarnation::default(), term, index: 100 + member };
+        let voters = if member == 1 { voters.to_vec() } else { Vec::new() };
+        attempt.terms_reported(MemberId(member), round, vec![ReplicaTerm { place, generation, voters }]);
+    };
+    for round in 1..=3 {
+        assert_eq!(cluster.next(&mut attempt, 0), asks(round, round > 1));
+        cluster.answer(&mut attempt, round);
+        // The leader twice, a later term, another replica on a voter's member, and a member without a vote.
+        for (member, term, generation) in [(1, 4, 0), (1, 4, 0), (2, 5, 0), (3, 4, 1), (4, 4, 0)] {
+            report(&mut attempt, member, round, term, generation);
+        }
+        if round > 1 {
+            report(&mut attempt, 3, round - 1, 4, 0);
+        }
+        assert_eq!(cluster.next(&mut attempt, 0), Step::Wait);
+        report(&mut attempt, 3, round, 4, 0);
+    }
+    assert_eq!(indexes(&cluster.next(&mut attempt, 0)), [(0, 100), (1, 101)]);
+}

@@ -183,6 +183,13 @@ impl Backup {
             BarrierMessage::Answer { barrier, round, busy, led, groups } => {
                 self.barrier_answered(from, BarrierResponse { barrier, round, busy, led, groups }, cluster, cx);
             }
+            BarrierMessage::Terms { barrier, round, replicas } => {
+                if let Some(Coordination { phase: Phase::Cutting(attempt), .. }) = &mut self.coordination
+                    && attempt.barrier == barrier
+                {
+                    attempt.terms_reported(from, round, replicas);
+                }
+            }
             BarrierMessage::End { barrier, cut, .. } if cut.is_empty() => self.barrier_ended(barrier, cluster, cx),
             BarrierMessage::End { barrier, hold, hold_ms, cut } => {
                 let hold = HoldRequest { name: hold, duration: Duration::from_millis(hold_ms) };

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `attempt` | one attempt at a cut: which members to ask, and when the places are valid |
 //! | `coordinator` | runs a barrier from the request to the answer: attempts, the members' files, the manifest |
+//! | `idle_leaders` | proves the leaders of idle groups by the terms of their replicas |
 //! | `pin_journal_files` | a member's part: makes a hold of the files that the cut needs |
 //!
 //! The cut is one place in the log of each group: the leader's commit index after the effect barrier was closed. The
@@ -18,6 +19,7 @@
 
 mod attempt;
 mod coordinator;
+mod idle_leaders;
 mod pin_journal_files;
 
 pub use crate::api::backup_barrier::{BarrierReport, BarrierRequest};

@@ -39,6 +39,8 @@ const SAY_EVERY: Duration = Duration::from_secs(30);
 
 /// The groups' history stays on disk for at most this long while the files are not held yet.
 const HISTORY_FOR: Duration = Duration::from_secs(30);
+/// The most replicas in one [`BarrierMessage::Terms`].
+const TERMS_AT_ONCE: usize = 2_000;
 
 /// The hold that a coordinator asks this member to make.
 pub(super) struct HoldRequest {
@@ -113,11 +115,16 @@ impl Backup {
                 if closes && !cluster.effect_barrier.close(now) {
                     return self.barrier_ended(barrier, cluster, cx);
                 }
+                let terms = cluster.effect_barrier.replica_terms(&cluster.replicas);
                 let (led, groups) = if closes {
-                    cluster.effect_barrier.recorded_places(&cluster.replicas, &cluster.leaders, cx)
+                    cluster.effect_barrier.recorded_places(&cluster.replicas, &cluster.leaders, &terms, cx)
                 } else {
-                    (places_now(&cluster.replicas, &cluster.leaders, cx), Vec::new())
+                    (places_now(&cluster.replicas, &cluster.leaders, &terms, cx), Vec::new())
                 };
+                for replicas in terms.chunks(TERMS_AT_ONCE).map(<[_]>::to_vec) {
+                    let part = BarrierMessage::Terms { barrier, round, replicas };
+                    cluster.network.send_or_take(from, PeerMessage::Barrier(part), cx);
+                }
                 BarrierMessage::Answer { barrier, round, busy: false, led, groups }
             }
         };
