@@ -8,3 +8,4 @@ pub mod forced_recovery_types;
 pub mod manifest;
 pub mod member_identity;
 mod member_uuid;
+pub mod pluralize;

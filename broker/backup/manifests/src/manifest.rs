@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 pub use crate::backup_position::RaftGroupCut;
+use crate::pluralize::counted;
 
 /// Readers refuse any other format.
 pub const FORMAT: &str = "holdfast-backup/1";
@@ -308,13 +309,14 @@ fn too_few(parts: &[MemberPart], group: RaftGroupId, held: usize, copies: usize)
         let MemberEntry { name, files, incomplete, .. } = &part.entry;
         match incomplete.iter().find(|one| one.group == group.0) {
             Some(one) => format!("{name}: {}", one.why),
-            None => format!("{name}: nothing of it is in its {} files", files.len()),
+            None => format!("{name}: nothing of it is in its {}", counted(files.len(), "file")),
         }
     };
     let lack = |part: &&MemberPart| !part.whole.iter().any(|(place, _)| place.group == group.0);
     let reasons: Vec<String> = parts.iter().filter(lack).map(reason).collect();
     let reasons = if reasons.is_empty() { String::new() } else { format!(" ({})", reasons.join("; ")) };
-    format!("{held} members hold all of it, and {copies} should{reasons}")
+    let verb = if held == 1 { "holds" } else { "hold" };
+    format!("{} {verb} all of it, and {copies} should{reasons}", counted(held, "member"))
 }
 
 #[cfg(test)]

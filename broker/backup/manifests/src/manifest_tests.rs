@@ -53,9 +53,9 @@ fn a_backup_manifest_lists_holders_and_counts_messages_once() {
 fn a_backup_fails_if_too_few_members_have_a_group() {
     let (group, why) = made(2, vec![part("m0", &[1, 2], "s"), part("m1", &[1], "s")]).expect_err("one has group 2");
     assert_eq!(group, RaftGroupId(2));
-    assert!(why.contains("1 members hold all of it, and 2 should") && why.contains("m1: its log ends early"), "{why}");
+    assert!(why.contains("1 member holds all of it, and 2 should") && why.contains("m1: its log ends early"), "{why}");
     let (_, why) = made(2, vec![part("m0", &[2], "s"), part("m1", &[2], "s")]).expect_err("nobody has group 1");
-    assert!(why.contains("m0: nothing of it is in its 1 files; m1: nothing of it"), "{why}");
+    assert!(why.contains("m0: nothing of it is in its 1 file; m1: nothing of it"), "{why}");
     assert!(made(1, vec![part("m0", &[1, 2], "s")]).is_ok(), "the only replica is enough");
     assert!(made(1, Vec::new()).is_err(), "none is not");
 }

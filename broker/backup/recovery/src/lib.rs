@@ -12,3 +12,5 @@
 pub mod forced_recovery;
 pub mod journal_file_holds;
 pub mod restore;
+
+pub use holdfast_manifests::pluralize;

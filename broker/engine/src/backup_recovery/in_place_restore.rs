@@ -17,6 +17,7 @@ use holdfast_machines::meta::{
 };
 use holdfast_machines::queue::{LostBatch, QueueCommand, QueueReply, RestoredChunk, RestoredDeadLetter};
 use holdfast_machines::{Machine, MachineVersion};
+use holdfast_manifests::pluralize::counted;
 
 use super::in_place_stream_restore as streams;
 use crate::amqp::routing_headers::OVERHEAD_BYTES;
@@ -116,7 +117,8 @@ impl InPlaceRestore<'_> {
                 return self.cluster.ask_metadata(command, Waiter::Admin(request));
             }
             (RestoreContinuation::Complete { messages, .. }, QueueReply::Stats { stats }) => {
-                let error = format!("the queue holds {} messages, and should hold {messages}", stats.ready);
+                let error =
+                    format!("the queue holds {}, and should hold {messages}", counted(stats.ready, "ready message"));
                 Err(refused(AdminErrorKind::Conflict, error, "send those that lack"))
             }
             (RestoreContinuation::LostProgress, QueueReply::LostProgress { position, capacity }) => {

@@ -10,6 +10,7 @@ use holdfast_machines::in_place_restore_types::{RestoreTarget, RestoredOffset};
 use holdfast_machines::meta::{MetaCommand, MetaMachine, StreamRestore, StreamRestoreCommand, TopicCommand};
 use holdfast_machines::queue::QueueCommand;
 use holdfast_machines::{Machine, MachineVersion};
+use holdfast_manifests::pluralize::counted;
 
 use super::in_place_restore::StepResult;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
@@ -43,7 +44,11 @@ pub(super) fn command(
     if let StreamRestoreCommand::Begin { layout } = &command {
         let new = layout.streams.iter().filter(|it| meta.restoring(&target.vhost, &it.name).is_none()).count() as u64;
         if let Some(why) = new.checked_sub(1).and_then(|others| cx.config.budgets.queues.reached_after(meta, others)) {
-            return Err(refused(AdminErrorKind::Conflict, format!("there is no room for {new} more streams"), &why));
+            return Err(refused(
+                AdminErrorKind::Conflict,
+                format!("there is no room for {}", counted(new, "more stream")),
+                &why,
+            ));
         }
     }
     let command = TopicCommand::Restore { target: target.into(), command };

@@ -136,7 +136,7 @@ fn a_backlog_that_is_given_up_is_followed_by_a_state_with_only_the_missing_paylo
         publish(&mut cluster, &mut client, "new", 150, 1_000);
         run_s(&mut cluster, 7);
         assert!(compacted(&cluster).iter().all(|index| *index >= 100), "{:?}", compacted(&cluster));
-        assert_eq!(cluster.events.iter().filter(|event| event.contains("gives up the logs of 1 groups")).count(), 3);
+        assert_eq!(cluster.events.iter().filter(|event| event.contains("gives up the logs of 1 group")).count(), 3);
 
         cluster.resume_archive();
         run_s(&mut cluster, 8);

@@ -203,7 +203,7 @@ fn a_barrier_needs_a_majority_of_members_that_can_hold_files() {
     assert!(report.manifest.groups.iter().all(|group| group.holders == ["m1", "m2"]), "{report:?}");
     cluster.unable_to_hold.push(2);
     let error = ask(&mut cluster, 1, "b2", false).expect_err("one is not");
-    assert!(error.error.contains("1 members hold all of it, and 2 should"), "{error:?}");
+    assert!(error.error.contains("1 member holds all of it, and 2 should"), "{error:?}");
     cluster.settle();
     let releases = orders(&cluster, |order| matches!(order, HoldCommand::Release { hold, .. } if hold == "b2"));
     assert_eq!(releases.len(), 3);

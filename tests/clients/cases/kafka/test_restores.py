@@ -188,7 +188,7 @@ class Restores(Case):
         producers["committed"].commit_transaction(PATIENCE)
         self.back_up()
         for _ in range(2):
-            self.assertIn("with 1 messages", self.finish(self.restore(self.copy)))
+            self.assertIn("with 1 message", self.finish(self.restore(self.copy)))
         self.assertEqual(self.offset(self.copy, 0), 3)
         (reader,) = until("the group", lambda: self.cluster.api("GET", "holdfast", "streams", "/", f"{self.copy}#0", "consumers"))
         self.assertEqual(reader["lag"], 0)

@@ -193,7 +193,7 @@ async fn stopped_loader(kubernetes: &Kubernetes, restore: &str) -> Result<String
     eventually(&format!("{name} sends messages"), STEP, || async {
         run_program("kill", &["-STOP", &process], None).await?;
         let said = kubernetes.kubectl(&["logs", &name]).await?;
-        if said.contains(" messages") && !said.contains(" are there") {
+        if said.contains(" messages") && !said.contains(" there, after") {
             return Ok(());
         }
         run_program("kill", &["-CONT", &process], None).await?;

@@ -25,6 +25,7 @@ use holdfast_manifests::manifest::{
     hex,
 };
 use holdfast_manifests::member_identity::Identity;
+use holdfast_manifests::pluralize::counted;
 use holdfast_replica::{RaftGroupCopy, group_key};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -393,7 +394,12 @@ pub fn verify<F: FileSystem>(manifest: &Manifest, member: &MemberEntry, hold: &F
 
 pub(crate) fn differs(expected: &QueueEntry, found: &QueueEntry) -> String {
     format!(
-        "it holds {} messages of {} bytes with the sum {}, and should hold {} of {} with {}",
-        found.messages, found.bytes, found.sha256, expected.messages, expected.bytes, expected.sha256
+        "it holds {} of {} bytes with the sum {}, and should hold {} of {} with {}",
+        counted(found.messages, "message"),
+        found.bytes,
+        found.sha256,
+        expected.messages,
+        expected.bytes,
+        expected.sha256
     )
 }

@@ -10,6 +10,7 @@ use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{MetaMachine, Placement, SOURCE_GENERATION, restored_incarnation};
 use holdfast_manifests::manifest::{GroupEntry, Manifest};
 use holdfast_manifests::member_identity::Identity;
+use holdfast_manifests::pluralize::counted;
 use holdfast_replica::{RaftGroupCopy, group_key};
 
 use super::{NewCluster, RestoreError};
@@ -88,7 +89,12 @@ fn check_queues(group: &GroupEntry, found: &[holdfast_manifests::manifest::Queue
     }
     match expected.len() == found.len() {
         true => Ok(()),
-        false => Err(format!("group {} has {} queues instead of {}", group.place.group, found.len(), expected.len())),
+        false => Err(format!(
+            "group {} has {} instead of {}",
+            group.place.group,
+            counted(found.len(), "queue"),
+            expected.len()
+        )),
     }
 }
 
@@ -135,7 +141,10 @@ fn check_place(meta: &MetaMachine, new: &NewCluster, group: &GroupEntry) -> Resu
         });
         if !is_it {
             let what = format!("queue '{}' in vhost '{}'", queue.name, queue.vhost);
-            return Err(format!("{what} has {} messages, and the metadata do not lead to it", queue.messages));
+            return Err(format!(
+                "{what} has {}, and the metadata do not lead to it",
+                counted(queue.messages, "message")
+            ));
         }
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use holdfast_archive::{ArchiveOwnership, Backup, Gap, Head, PointRef, Promotion, Salvaged, time_text};
+use holdfast_recovery::pluralize::counted;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};
 
@@ -38,7 +39,11 @@ pub fn verify(args: &ListArgs) -> Result<(), Failure> {
     match args.output {
         Format::Json => println!("{:#}", json!({ "pages": found.pages, "bytes": found.bytes, "problems": problems })),
         Format::Text if problems.is_empty() => {
-            println!("{} pages and their parts are whole: {} bytes before compression", found.pages, found.bytes);
+            println!(
+                "{} and all parts are whole: {} bytes before compression",
+                counted(found.pages, "page"),
+                found.bytes
+            );
         }
         Format::Text => print(&problems),
     }
@@ -46,7 +51,7 @@ pub fn verify(args: &ListArgs) -> Result<(), Failure> {
     let Failure { problem, remedy, .. } = failure(first);
     Err(Failure::new(
         ExitKind::Data,
-        format!("the archive has {} problems; the first: {problem}", problems.len()),
+        format!("the archive has {}; the first: {problem}", counted(problems.len(), "problem")),
         remedy,
     ))
 }
@@ -72,7 +77,7 @@ fn as_text(head: &Head) -> Vec<(&'static str, String)> {
         let exact = catalogue.last_exact.map_or("none".into(), text);
         lines.push((
             "behind",
-            format!("{} queues in the newest point; the last exact one is {exact}", head.behind.len()),
+            format!("{} in the newest point; the last exact one is {exact}", counted(head.behind.len(), "queue")),
         ));
     }
     for Gap { from_ms, to_ms } in catalogue.gaps {

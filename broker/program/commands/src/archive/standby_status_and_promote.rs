@@ -10,6 +10,7 @@ use holdfast_admin::{
 };
 use holdfast_archive::time_text;
 use holdfast_machines::meta;
+use holdfast_recovery::pluralize::counted;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -191,7 +192,11 @@ fn as_text(progress: &SourceProgress) -> Vec<String> {
         }
     };
     if progress.point.is_some() {
-        lines.push(format!("{} queues with {} messages at that point", progress.queues, progress.messages));
+        lines.push(format!(
+            "{} with {} at that point",
+            counted(progress.queues, "queue"),
+            counted(progress.messages, "message")
+        ));
     }
     if progress.queues_behind.count > 0 {
         lines.push(format!(

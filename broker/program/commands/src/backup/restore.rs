@@ -11,6 +11,7 @@ use holdfast_engine::backup::Manifest;
 use holdfast_engine::member_identity::MemberUuid;
 use holdfast_journal::RealFileSystem;
 use holdfast_machines::meta::ExpectedMember;
+use holdfast_recovery::pluralize::counted;
 use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, metadata_at};
 use holdfast_server::backup::open_backup_files::{hold_in, member_of, sha256_hex};
 use holdfast_server::backup::restore_from_archive;
@@ -238,7 +239,9 @@ fn as_json(restored: &Restored, backup: &str, new: &NewCluster) -> serde_json::V
 }
 
 fn summary(Restored { queues, messages, message_bytes, .. }: &Restored, source: &str, dir: &Path) -> String {
-    format!("{queues} queues with {messages} messages ({message_bytes} bytes) of {source} are in {}", dir.display())
+    let verb = if *queues == 1 { "is" } else { "are" };
+    let (queues, messages) = (counted(*queues, "queue"), counted(*messages, "message"));
+    format!("{queues} with {messages} ({message_bytes} bytes) of {source} {verb} in {}", dir.display())
 }
 
 fn as_text(restored: &Restored, new: &NewCluster) -> String {
@@ -251,8 +254,8 @@ fn as_text(restored: &Restored, new: &NewCluster) -> String {
     }
     if !restored.dropped.is_empty() {
         out.push_str(&format!(
-            "not kept, since they belonged to sessions or were not restored whole: {} queues\n",
-            restored.dropped.len()
+            "not kept, since they belonged to sessions or were not restored whole: {}\n",
+            counted(restored.dropped.len(), "queue")
         ));
     }
     out.push_str(&format!(

@@ -10,6 +10,7 @@ use holdfast_machines::MachineVersion;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget};
 use holdfast_machines::meta::{Limits, MetaMachine, QueueInfo, Vhost};
+use holdfast_recovery::pluralize::counted;
 use holdfast_recovery::restore::{OpenQueue, RestoreError};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::{Value, json};
@@ -291,7 +292,7 @@ impl RestoreClient {
 
     fn print_progress(&mut self, target: &RestoreTarget, there: u64, total: u64) {
         if self.told.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
-            println!("queue '{}' in vhost '{}': {there} of {total} messages", target.name, target.vhost);
+            println!("queue '{}' in vhost '{}': {there} of {}", target.name, target.vhost, counted(total, "message"));
             self.told = Some(Instant::now());
         }
     }
@@ -299,9 +300,14 @@ impl RestoreClient {
     /// What was restored: as JSON, and in words. `source` describes the backup.
     pub fn result(&self, backup: &str, source: &str) -> (Value, String) {
         let (queues, messages, seconds) = (self.queues, self.messages, self.began.elapsed().as_secs_f64());
+        let verb = if queues == 1 { "is" } else { "are" };
         (
             json!({ "backup": backup, "queues": queues, "messages": messages, "seconds": seconds }),
-            format!("{queues} queues with {messages} messages of {source} are there, after {seconds:.1} s"),
+            format!(
+                "{} with {} of {source} {verb} there, after {seconds:.1} s",
+                counted(queues, "queue"),
+                counted(messages, "message")
+            ),
         )
     }
 

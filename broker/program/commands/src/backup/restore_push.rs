@@ -17,6 +17,7 @@ use clap::Args;
 use holdfast_admin::{AdminClient, Call, CallError, Encoded, ReceivedFiles, calls};
 use holdfast_engine::backup::FileEntry;
 use holdfast_journal::{FileSystem, RealFileSystem, StoredFile};
+use holdfast_recovery::pluralize::counted;
 use holdfast_server::backup::open_backup_files::{hold_in, member_of, read_manifest, sha256_hex};
 use holdfast_server::config::{TlsFiles, host_and_port, without_scheme};
 use holdfast_server::fatal_error::{ExitKind, Failure};
@@ -190,7 +191,7 @@ impl Pusher {
             if looked.is_none_or(|at| at.elapsed() >= POLL_INTERVAL) {
                 here = self.wait_until_needed().await?;
                 looked = Some(Instant::now());
-                self.tell(&format!("{number} of {} files, {done} of {total} bytes", files.len()));
+                self.tell(&format!("{number} of {}, {done} of {total} bytes", counted(files.len(), "file")));
             }
             if !here.needed {
                 self.tell("nothing more of it is needed");
@@ -205,11 +206,15 @@ impl Pusher {
             done += file.length;
         }
         if wrong.is_empty() {
-            self.tell(&format!("all {} files, {total} bytes, are there", files.len()));
+            self.tell(&format!("all is there: {}, {total} bytes", counted(files.len(), "file")));
             return Ok(());
         }
         let named = wrong.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join("; ");
-        Err(damaged(format!("{} files of the copy of member {} are damaged: {named}", wrong.len(), self.member)))
+        Err(damaged(format!(
+            "the copy of member {} has {}: {named}",
+            self.member,
+            counted(wrong.len(), "damaged file")
+        )))
     }
 
     /// Waits while other commands send copies that together have everything that the member needs. If one of these

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use holdfast_engine::backup::{Manifest, MemberEntry};
 use holdfast_recovery::journal_file_holds::{Problem, verify as verify_hold};
+use holdfast_recovery::pluralize::counted;
 use holdfast_server::backup::open_backup_files::{hold_in, member_of, read_manifest};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
@@ -49,12 +50,12 @@ fn report(manifest: &Manifest, member: &MemberEntry, problems: &[Problem], as_js
         println!("{problem}");
     }
     if problems.is_empty() {
-        let files = member.files.len();
+        let (files, messages) = (counted(member.files.len(), "file"), counted(messages, "message"));
         println!(
-            "backup {}, member {}: {files} files, {} queues and {messages} messages are as the manifest says",
+            "backup {}, member {}: {files}, {} and {messages} are as the manifest says",
             manifest.id,
             member.name,
-            queues.len()
+            counted(queues.len(), "queue")
         );
     }
 }

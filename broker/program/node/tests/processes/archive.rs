@@ -139,7 +139,7 @@ async fn the_commands_that_dev_prints_bring_a_purged_message_back() {
     ended(
         &output,
         0,
-        &["restore     from", "1 queues with 1 messages", r#""moved":1"#, r#""payload":"hello""#, "handed over at"],
+        &["restore     from", "1 queue with 1 message", r#""moved":1"#, r#""payload":"hello""#, "handed over at"],
     );
     ended(&run(&mut cluster.command(&["archive", "hand-over", "--take-back"])), 0, &["serves clients"]);
     publish(&cluster, &Arc::default(), (1, QUEUE, 1)).await;
@@ -256,7 +256,7 @@ async fn an_encrypted_backup_is_restored_by_name_and_damage_is_refused() {
 
     std::fs::write(&part, whole).unwrap();
     let built = run(build(&copy, &new, &["--backup", "night 1"]).args(with_keys));
-    assert!(told(&built).contains("1 queues with 300 messages"), "{}", told(&built));
+    assert!(told(&built).contains("1 queue with 300 messages"), "{}", told(&built));
     assert_built_holds(new, backed_up).await;
     ended(&run(&mut cluster.command(&["archive", "release", "night 1"])), 0, &["is released"]);
     eventually("the release", || async { (list()["backups"] == json!([])).then_some(()) }).await;
@@ -294,7 +294,7 @@ async fn a_regenerated_key_writes_nothing_and_a_damaged_page_blocks_no_earlier_t
     let new = NewMembers::prepare(NEW_CLUSTER, 1);
     ended(&read("list"), 65, &["restore     from", &page]);
     ended(&run(&mut build(&archive, &new, &with_keys)), 65, &[&page, "a time or point up to"]);
-    ended(&run(build(&archive, &new, &with_keys).args(["--time", &time])), 0, &[&page, "1 queues with 20 messages"]);
+    ended(&run(build(&archive, &new, &with_keys).args(["--time", &time])), 0, &[&page, "1 queue with 20 messages"]);
 }
 
 fn parts(archive: &Path) -> Vec<PathBuf> {

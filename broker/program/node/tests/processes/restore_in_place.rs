@@ -159,7 +159,7 @@ async fn a_queue_is_restored_exactly_once_although_processes_are_killed() {
     let early = other.basic_get("again".into(), BasicGetOptions::default()).await;
     assert!(early.is_err_and(|error| error.to_string().contains("being restored")), "it is not whole");
     let output = restore(&cluster, &backup.copy, &manifest, &queue("again")).output().unwrap();
-    ended(&output, 0, &[&format!("1 queues with {ORDERS} messages")]);
+    ended(&output, 0, &[&format!("1 queue with {ORDERS} messages")]);
     // Repeating a complete restore changes nothing.
     ended(&restore(&cluster, &backup.copy, &manifest, &queue("again")).output().unwrap(), 0, &[]);
     take_all(&amqp, "again").await;
@@ -308,7 +308,7 @@ async fn a_stream_is_in_a_backup_and_is_restored_alone_and_with_its_vhost() {
     let verified = program().args(["journal", "verify", "--manifest"]).arg(&manifest).arg(&backup.copy).output();
     ended(&verified.unwrap(), 0, &["2 queues and 2 messages"]);
     let run = |args: &[&str]| restore(&cluster, &backup.copy, &manifest, args).output().unwrap();
-    ended(&run(&["queue", "--queue", "events", "--new-name", "old"]), 0, &["1 queues with 1 messages"]);
+    ended(&run(&["queue", "--queue", "events", "--new-name", "old"]), 0, &["1 queue with 1 message"]);
     ended(&run(&["topic", "--topic", "jobs", "--new-name", "none"]), 65, &["has no topic 'jobs'"]);
     let vhost = run(&["vhost", "--vhost", "/", "--new-name", "then", "--output", "json"]);
     ended(&vhost, 0, &[r#""messages":2"#, r#""queues":2"#]);

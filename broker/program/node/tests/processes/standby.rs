@@ -104,8 +104,8 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
     let all = json_of(&mut lost(&["vhost", "--vhost", "/", "--new-name", "lost"]));
     assert_eq!((&all["queues"], &all["messages"]), (&json!(1), &json!(40)), "{all}");
     // The empty queue comes too, since the message is on its way there.
-    ended(&run(&mut lost(&["vhost", "--vhost", "jobs", "--new-name", "jobs"])), 0, &["2 queues with 1 messages"]);
-    ended(&run(&mut lost_orders()), 0, &["1 queues with 40 messages"]);
+    ended(&run(&mut lost(&["vhost", "--vhost", "jobs", "--new-name", "jobs"])), 0, &["2 queues with 1 message"]);
+    ended(&run(&mut lost_orders()), 0, &["1 queue with 40 messages"]);
     ended(
         &run(&mut lost(&["queue", "--vhost", "shop", "--queue", "topic", "--new-name", "t"])),
         78,

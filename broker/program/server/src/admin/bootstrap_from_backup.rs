@@ -24,6 +24,7 @@ use holdfast_engine::admin::{AdminErrorKind, Health, request_reply_pairs};
 use holdfast_engine::backup::FileEntry;
 use holdfast_engine::member_identity::MemberUuid;
 use holdfast_machines::meta::NewUser;
+use holdfast_recovery::pluralize::counted;
 use holdfast_recovery::restore::{Coverage, NewCluster};
 use http_body_util::BodyExt;
 use tokio::sync::{Semaphore, mpsc};
@@ -455,7 +456,7 @@ impl Restore {
         let progress = received.progress();
         if progress.uncovered > 0 {
             let queues = progress.uncovered_queues.join(", ");
-            let error = format!("{} groups are in none of the complete copies ({queues} …)", progress.uncovered);
+            let error = format!("the complete copies lack {} ({queues} …)", counted(progress.uncovered, "group"));
             return Err(conflict(error, "send the files of a member that has them"));
         }
         let members = Coverage::of(&received.manifest).chosen(&received.complete_members());

@@ -3,6 +3,7 @@
 
 use holdfast_journal::Space;
 use holdfast_machines::time::{Duration, Instant};
+use holdfast_manifests::pluralize::counted;
 use holdfast_replica::RetainedForArchive;
 
 use super::upload_progress::UploadProgress;
@@ -93,9 +94,10 @@ impl Limiter {
                 true => ("unfinished states", "they begin again"),
                 false => ("logs", "the archive may get a gap"),
             };
+            let groups = counted(groups, "group");
             let text = format!(
                 "archive: this member keeps {bytes} bytes in {entries} entries that the archive lacks, and may keep \
-                 {max_bytes}. It gives up the {what} of {groups} groups, so {outcome}. Check the store, or raise \
+                 {max_bytes}. It gives up the {what} of {groups}, so {outcome}. Check the store, or raise \
                  archive.maxBacklog and the free space on the disk"
             );
             cx.event(Severity::Warning, text);
