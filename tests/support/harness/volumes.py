@@ -29,6 +29,8 @@ class SmallVolumes:
         self.context.load_cert_chain(self.tls["cert"], self.tls["key"])
         self.addresses: list[dict[str, str]] = []
         self.pids: list[int] = []
+        # Sections of the configuration for members that start from now on.
+        self.more_settings: dict[str, Any] = {}
 
     def start_member(self) -> None:
         at = len(self.pids)
@@ -45,7 +47,7 @@ class SmallVolumes:
             "tls": self.tls,
             "limits": {"journalSegmentMib": max(1, self.volume_mib // 64)},
         }
-        config.write_text(json.dumps(settings))
+        config.write_text(json.dumps(settings | self.more_settings))
         wrapper = ["unshare", "--mount", "sh", "-c", MOUNT, "sh", self.volume_mib, volume]
         process = self.ending.enter_context(launch.member(self.program, config, self.folder / "log", wrapper=wrapper))
         self.addresses.append(addresses)
