@@ -57,8 +57,8 @@ pub enum Op {
     /// may be in the same batch. A hard state with a commit index of at least `index` must be in this batch or an
     /// earlier one.
     Checkpoint { key: RaftGroupKey, index: u64, term: u64, conf: Bytes, machine: Bytes },
-    /// The same as [`Op::Checkpoint`], but stored in the background, so that no commit waits for it. `index` must be
-    /// above the index of the previous checkpoint.
+    /// The same as [`Op::Checkpoint`], but stored in the background, so that no commit waits for it. `index` must not be
+    /// below the index of the previous checkpoint.
     ///
     /// The checkpoint is valid once [`MaintenanceReport::checkpoints`] reports its `id`. Operations that need it must not be
     /// written earlier. The journal drops the checkpoint without a report if another checkpoint, a `Reset` or a

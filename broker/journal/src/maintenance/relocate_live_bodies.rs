@@ -6,7 +6,8 @@
 //! them, and the next batch includes them. The source stays until the caller confirms the
 //! [moves](crate::maintenance::relocation_reports).
 //!
-//! Only bodies below their group's prefix are moved. Entries above the prefix stay until the group compacts its log.
+//! Only bodies are moved, also those of a Raft snapshot that is still arriving. Entries above the prefix stay until the
+//! group compacts its log.
 
 use crate::disk::filesystem::FileSystem;
 use crate::format::footer::{Footer, FooterRecords};

@@ -294,10 +294,8 @@ impl Accounting {
     pub(crate) fn body_state(&self, kind: Kind, key: RaftGroupKey, index: u64, segment: u32) -> BodyState {
         let Some(group) = self.groups.get(&key) else { return BodyState::Destroyed };
         let live_kind = if group.installed.contains(index) { Kind::Body } else { Kind::Entry };
-        if index > group.compacted {
-            BodyState::Replaced
-        } else if !group.bodies.live.contains(index) {
-            BodyState::Dead
+        if !group.bodies.live.contains(index) {
+            if index > group.compacted { BodyState::Replaced } else { BodyState::Dead }
         } else if kind == live_kind && group.bodies.segment_of(index) == Some(segment) {
             BodyState::Live
         } else {

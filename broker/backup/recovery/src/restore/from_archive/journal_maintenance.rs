@@ -28,7 +28,11 @@ impl<F: FileSystem> Groups<F> {
                 return Err(SourceError::Outdated(format!("the disk is damaged: {}", damage.why)));
             }
             self.is_low_on_space = report.space.map_or(self.is_low_on_space, |space| space.low);
-            // No place of a body that can move is kept in memory.
+            for moved in report.moves.iter().flat_map(|moves| moves.bodies.chunk_by(|a, b| a.key == b.key)) {
+                if let Some(follower) = self.followers.get_mut(&moved[0].key) {
+                    follower.bodies_moved(moved);
+                }
+            }
             let mut ops: Vec<Op> = report.moves.iter().map(|moves| Op::MovesTaken { id: moves.id }).collect();
             for (key, is_lost) in report
                 .pinning

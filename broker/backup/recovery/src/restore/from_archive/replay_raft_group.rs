@@ -2,9 +2,11 @@
 //!
 //! They are applied to the new write-ahead log (journal) as a follower would apply them.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use holdfast_archive::{LogPosition, Piece};
-use holdfast_journal::{EntryReader, Location, Op, RaftGroupKey, RecoveredEntry, RecoveredGroup};
+use holdfast_journal::{EntryReader, Location, MovedBody, Op, RaftGroupKey, RecoveredEntry, RecoveredGroup};
 use holdfast_machines::codec::{Codec, DecodeError};
 use holdfast_machines::ids::Incarnation;
 use holdfast_machines::{AnyMachine, ApplyMeta, Machine};
@@ -130,6 +132,18 @@ impl Follower {
 
     pub fn written(&mut self, index: u64, term: u64, location: Location) {
         self.entries.push(RecoveredEntry { index, term, location });
+    }
+
+    /// The entries behind a state that is not committed are written as bodies, which the journal may move.
+    pub fn bodies_moved(&mut self, moved: &[MovedBody]) {
+        let uncommitted = moved.iter().filter(|body| self.state.as_ref().is_some_and(|(at, _)| body.index > at.index));
+        let places: BTreeMap<Location, Location> = uncommitted.map(|body| (body.from, body.to)).collect();
+        if places.is_empty() {
+            return;
+        }
+        for entry in &mut self.entries {
+            entry.location = places.get(&entry.location).copied().unwrap_or(entry.location);
+        }
     }
 
     /// Applies what has come, and adds the records that commit it.
