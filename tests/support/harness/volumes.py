@@ -14,7 +14,8 @@ import launch
 import servers
 from harness.brokers import PATIENCE, Broker, certificates, until
 
-MOUNT = 'mount -t tmpfs -o "size=$1m" tmpfs "$2" && shift 2 && exec "$@"'
+# This process keeps the volume while its member is down.
+MOUNT = 'mount -t tmpfs -o "size=$1m" tmpfs "$2" && touch "$2.mounted" && exec sleep infinity'
 # Seconds for a rebalancing, which pauses between its moves.
 MOVES = 600
 
@@ -28,7 +29,9 @@ class SmallVolumes:
         self.context = ssl.create_default_context(cafile=self.tls["ca"])
         self.context.load_cert_chain(self.tls["cert"], self.tls["key"])
         self.addresses: list[dict[str, str]] = []
+        # Of the processes that keep the volumes.
         self.pids: list[int] = []
+        self.processes: dict[int, launch.Process] = {}
         # Sections of the configuration for members that start from now on.
         self.more_settings: dict[str, Any] = {}
 
@@ -48,11 +51,21 @@ class SmallVolumes:
             "limits": {"journalSegmentMib": max(1, self.volume_mib // 64)},
         }
         config.write_text(json.dumps(settings | self.more_settings))
-        wrapper = ["unshare", "--mount", "sh", "-c", MOUNT, "sh", self.volume_mib, volume]
-        process = self.ending.enter_context(launch.member(self.program, config, self.folder / "log", wrapper=wrapper))
+        mount = ["unshare", "--mount", "sh", "-c", MOUNT, "sh", self.volume_mib, volume]
+        self.pids.append(self.ending.enter_context(launch.process(mount, self.folder / "log")).pid)
+        until(f"the volume of m{at}", volume.with_suffix(".mounted").exists)
         self.addresses.append(addresses)
-        self.pids.append(process.pid)
+        self.run(at)
+
+    def run(self, at: int) -> None:
+        wrapper = ["nsenter", f"--target={self.pids[at]}", "--mount"]
+        member = launch.member(Path(self.program).resolve(), self.folder / f"m{at}.yaml", self.folder / "log", wrapper=wrapper)
+        self.processes[at] = self.ending.enter_context(member)
         until(f"m{at} to listen", lambda: self.health(at))
+
+    def kill(self, at: int) -> None:
+        self.processes[at].kill()
+        self.processes[at].wait()
 
     def admin(self, method: str, path: str, body: Any = None, at: int = 0) -> tuple[int, Any]:
         url, content = f"https://{self.addresses[at]['admin']}/v1/{path}", body and json.dumps(body).encode()

@@ -6,7 +6,6 @@ use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{MetaCommand, MetaMachine, Placement, PolicyKind, QueueInfo};
 use holdfast_replica::RaftGroupStatus;
 
-use crate::admin::requests::CAUGHT_UP;
 use crate::admin::{AdminError, AdminErrorKind, PolicyReport, QueueReplica, QueueReport};
 use crate::api::refused;
 use crate::cluster::Cluster;
@@ -104,7 +103,7 @@ pub(crate) fn members_behind(
 ) -> BTreeMap<String, usize> {
     let mut behind = BTreeMap::new();
     for (_, status) in statuses.iter().filter(|(_, status)| status.me_leading) {
-        for peer in status.peers.iter().filter(|peer| peer.voter && (!peer.live || peer.lag > CAUGHT_UP)) {
+        for peer in status.peers.iter().filter(|peer| peer.voter && !peer.is_caught_up()) {
             let name = member_view.name_or_number(peer.replica.member);
             *behind.entry(name).or_default() += 1;
         }

@@ -8,7 +8,6 @@ use holdfast_machines::{AnyMachine, Machine};
 use holdfast_replica::{PeerStatus, RaftGroupStatus, Role};
 
 use crate::admin::queue_and_policy_reports::{is_under_replicated, members_behind};
-use crate::admin::requests::CAUGHT_UP;
 use crate::admin::zone_risk_text::{Risk, described, zone_faults};
 use crate::admin::{
     Alarm, GroupReport, Health, KnownMember, MemberState, NamedQueues, RaftGroupCounts, ReplicaReport, UserReport,
@@ -70,7 +69,7 @@ pub(super) fn group_counts(
         counts.quarantined += u64::from(status.role == Role::Quarantined);
         if status.me_leading {
             let voters = || status.peers.iter().filter(|peer| peer.voter);
-            counts.lagging += u64::from(voters().any(|peer| peer.lag > CAUGHT_UP));
+            counts.lagging += u64::from(voters().any(|peer| peer.lagging));
             counts.under_replicated += u64::from(is_under_replicated(*group, status, replicas.metadata()));
         }
     }
@@ -142,7 +141,7 @@ pub(super) fn explained_zone_risks<'a>(
         for zone in zones {
             let elsewhere = voters.iter().copied().filter(|peer| zone_of(peer.replica.member) != zone);
             let (up_to_date, behind): (Vec<&PeerStatus>, Vec<&PeerStatus>) =
-                elsewhere.partition(|peer| peer.live && peer.lag <= CAUGHT_UP);
+                elsewhere.partition(|peer| peer.is_caught_up());
             if up_to_date.len() < needed {
                 let why = match up_to_date.len() + behind.len() < needed {
                     true => "too few replicas in other zones".to_owned(),

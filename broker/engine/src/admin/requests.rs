@@ -35,9 +35,6 @@ use crate::io::AdminRequestId;
 use crate::member::Member;
 use crate::shovels::Shovels;
 
-/// A voter that lacks at most this many entries counts as caught up.
-pub(crate) const CAUGHT_UP: u64 = 1_000;
-
 /// The bootstraps, drains and gatherings that are under way, and the stats about failovers.
 #[derive(Default)]
 pub(crate) struct AdminState {

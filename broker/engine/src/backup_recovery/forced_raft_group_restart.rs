@@ -25,7 +25,7 @@ use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{FROM_A_COPY, RaftGroupMetadata, first_term_of};
 use holdfast_machines::queue::QueueMachine;
 use holdfast_machines::{AnyMachine, Machine};
-use holdfast_replica::{NextIncarnation, TakeoverError, group_key};
+use holdfast_replica::{MissingPayloads, NextIncarnation, TakeoverError, group_key};
 
 use crate::cluster::Cluster;
 use crate::cluster::replicas::Replicas;
@@ -160,11 +160,11 @@ impl NextIncarnations {
             (next_incarnation(group, info, cluster.me()), info.incarnation.counter, cx.now);
         let Some(host) = cluster.replicas.hosts_mut() else { return };
         let mut lost = 0;
-        let renew = |machine: AnyMachine, missing_up_to: u64| match machine {
+        let renew = |machine: AnyMachine, missing: &MissingPayloads| match machine {
             AnyMachine::Queue(machine) => {
                 let mut machine = machine.in_incarnation(counter);
-                if missing_up_to > 0 {
-                    lost = machine.continue_without(missing_up_to).values().sum();
+                if !missing.is_empty() {
+                    lost = machine.continue_without(&|index| missing.contains(index)).values().sum();
                 }
                 AnyMachine::Queue(machine)
             }
@@ -175,7 +175,7 @@ impl NextIncarnations {
                 self.useless_copies.remove(&group);
                 let without = match lost {
                     0 => String::new(),
-                    _ => format!(", without {lost} messages from before it came"),
+                    _ => format!(", without {lost} older messages that it lacks"),
                 };
                 let text = format!("the group continues as incarnation {counter} from the replica here{without}");
                 cx.event_about(group, Severity::Warning, text);

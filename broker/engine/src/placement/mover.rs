@@ -85,9 +85,9 @@ pub(crate) fn next_step(
         live(voter.member) && (status.learners.contains(voter) || is_next())
     };
     let is_any_coming = !stuck && target.voters.iter().any(is_coming);
-    let has_updates = |learner: &ReplicaId| lag(status, *learner).is_some_and(|lag| lag <= CAUGHT_UP_LAG);
-    let stays =
-        |learner: &ReplicaId| is_any_coming && has_updates(learner) && target.replica_on(learner.member).is_some();
+    let stays = |learner: &ReplicaId| {
+        is_any_coming && is_caught_up(status, *learner) && target.replica_on(learner.member).is_some()
+    };
     if let Some(stale) = status.learners.iter().find(|learner| !wanted(learner) && !stays(learner)) {
         return Step::Change(MembershipChange::Remove(*stale));
     }
@@ -151,8 +151,7 @@ fn exchange_voters(
         true => (vec![voter], Vec::new()),
         false => (Vec::new(), vec![voter]),
     };
-    let is_ready =
-        |replica: &&ReplicaId| live(replica.member) && lag(status, **replica).is_some_and(|lag| lag <= CAUGHT_UP_LAG);
+    let is_ready = |replica: &&ReplicaId| live(replica.member) && is_caught_up(status, **replica);
     if let Some(ready) = joining.iter().find(is_ready) {
         // While the group lacks voters, add the new voter and keep the old ones that answer. Other new voters may take
         // long to join.
@@ -214,6 +213,11 @@ fn exchange_voters(
         return hand_over(me, info, status, live);
     }
     Step::Settled
+}
+
+fn is_caught_up(status: &RaftGroupStatus, replica: ReplicaId) -> bool {
+    let peer = status.peers.iter().find(|peer| peer.replica == replica);
+    peer.is_some_and(|peer| peer.is_caught_up() && peer.matched > 0 && peer.lag <= CAUGHT_UP_LAG)
 }
 
 /// The number of entries that a replica lacks. `None` if it does not answer or has no entry yet.

@@ -49,6 +49,7 @@ fn step_of(case: &Case) -> Step {
         voter: voters.contains(replica),
         matched: 5_000,
         lag: if behind.contains(replica) { 4_000 } else { 3 },
+        lagging: behind.contains(replica),
         live: live(replica.member),
         snapshot: false,
         snapshot_percent: None,

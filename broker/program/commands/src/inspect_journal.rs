@@ -306,7 +306,7 @@ fn group_lines(group: &RecoveredGroup, text: &GroupText) -> Vec<String> {
         _ => "no entries".to_owned(),
     };
     lines.push(format!("    log after {}: {log}; {} bodies below", group.compacted, group.bodies.len()));
-    let consequence = if text.is_partial { "does not vote yet" } else { "cannot be used as it is" };
+    let consequence = if text.is_partial { "is not complete yet" } else { "cannot be used as it is" };
     lines.extend(text.problem.as_ref().map(|problem| format!("    {consequence}: {problem}")));
     if let Some(corruption) = &group.corruption {
         lines.push(format!("    DAMAGED: {}{}", corruption.why, lost(corruption)));

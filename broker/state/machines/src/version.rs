@@ -170,6 +170,8 @@ impl MachineVersion {
     pub const PLACEMENT_BY_BYTES: MachineVersion = MachineVersion(12);
     /// Checkpoints and Raft messages describe how the last terms of a log began.
     pub const TERM_HISTORIES: MachineVersion = MachineVersion(11);
+    /// A checkpoint may record that its replica has freed bodies for an incoming Raft snapshot.
+    pub const FREED_BODIES: MachineVersion = MachineVersion(13);
     /// A restored or promoted cluster remembers the clusters that it continues.
     pub const ANCESTORS: MachineVersion = MachineVersion(11);
     /// A lost retained message that is appended replaces its topic's present one.

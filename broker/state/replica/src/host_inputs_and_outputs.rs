@@ -216,12 +216,21 @@ pub struct PeerStatus {
     pub matched: u64,
     /// The number of entries that the replica lacks.
     pub lag: u64,
+    /// The replica is too far behind to acknowledge a new entry within seconds, or its disk has stalled.
+    pub lagging: bool,
     /// The replica's member is not suspected, and has answered since its last restart. The replica is not stuck.
     pub live: bool,
     /// A Raft snapshot is being sent to the replica.
     pub snapshot: bool,
     /// How much of that snapshot was sent.
     pub snapshot_percent: Option<u8>,
+}
+
+impl PeerStatus {
+    /// Whether the replica could acknowledge a new entry within seconds.
+    pub fn is_caught_up(&self) -> bool {
+        self.live && !self.lagging
+    }
 }
 
 /// The state of a group, as this member sees it.

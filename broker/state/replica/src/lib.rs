@@ -60,6 +60,7 @@ pub use archive::log_retention::RetainedForArchive;
 pub use archive::report_log_positions::ReplicaPosition;
 pub use config::HostConfig;
 pub use forced_recovery::forced_takeover::{NextIncarnation, TakeoverError};
+pub use forced_recovery::missing_payloads::MissingPayloads;
 pub use forced_recovery::read_offline_replica::{Loss, RaftGroupCopy, Tail, VoterSets, new_incarnation_ops};
 pub use forced_recovery::unusable_replica_error::CopyError;
 pub use host::Host;

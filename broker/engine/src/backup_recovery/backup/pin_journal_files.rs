@@ -87,7 +87,7 @@ fn is_behind(place: &RaftGroupCut, replicas: &Replicas) -> bool {
     replicas.hosts().is_some_and(|host| {
         host.key(place.group) == Some(group_key(place.group, place.incarnation))
             && host.machine(place.group).is_some()
-            && host.applied(place.group) < place.index
+            && (host.applied(place.group) < place.index || host.awaits_snapshot(place.group))
     })
 }
 

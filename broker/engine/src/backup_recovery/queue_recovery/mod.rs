@@ -192,15 +192,15 @@ impl QueueRecovery {
                 || cluster.replicas.is_of_earlier_incarnation(group)
                 || (status.role != Role::Forming && (status.leader.is_none() || up <= status.voters.len() / 2));
             if !stands {
-                // The group makes progress. A report would take long, because `messages_up_to` counts messages one by
-                // one.
+                // The group makes progress. A report would take long, because `messages_in` counts messages one by one.
                 return None;
             }
             let machine = host.machine(group).and_then(AnyMachine::queue);
             let messages = machine.into_iter().flat_map(|machine| machine.queues());
             let dead_letters = machine.map_or(0, |machine| machine.dead_letter_count());
-            let missing_up_to = host.missing_up_to(group).filter(|index| *index > 0);
-            let lacks = machine.zip(missing_up_to).map_or(0, |(machine, index)| machine.messages_up_to(index));
+            let missing = host.missing_payloads(group);
+            let incomplete = machine.filter(|_| !missing.is_empty());
+            let lacks = incomplete.map_or(0, |machine| machine.messages_in(&|index| missing.contains(index)));
             Some(CopyReport {
                 group,
                 incarnation: GroupIncarnation::from(status.key),

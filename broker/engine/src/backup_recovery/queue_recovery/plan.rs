@@ -133,7 +133,7 @@ impl RaftGroupRecoveryPlan {
         match &self.outcome {
             Outcome::Whole => format!("{queues} goes on from the copy of {source}, nothing confirmed is lost"),
             Outcome::Damaged => format!(
-                "{queues} goes on from the copy of {source}; what was there before it came is lost, and perhaps what was confirmed \
+                "{queues} goes on from the copy of {source}; the older messages that it lacks are lost, and perhaps what was confirmed \
                  after its end"
             ),
             _ => format!("{queues} goes on from the copy of {source}; what was confirmed after that is lost"),

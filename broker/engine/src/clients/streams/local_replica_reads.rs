@@ -50,7 +50,8 @@ pub(super) struct PendingReads {
 
 /// The stream as the replica here has it. It may be behind.
 pub(super) fn own_stream(stream: StreamId, cluster: &Cluster) -> Option<&Stream> {
-    let machine = cluster.replicas.hosts()?.machine(stream.group)?.queue()?;
+    let host = cluster.replicas.hosts().filter(|host| !host.awaits_snapshot(stream.group))?;
+    let machine = host.machine(stream.group)?.queue()?;
     machine.stream(stream.queue).filter(|_| !cluster.replicas.is_of_earlier_incarnation(stream.group))
 }
 

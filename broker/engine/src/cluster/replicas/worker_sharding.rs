@@ -15,8 +15,8 @@ use holdfast_machines::invariant::Inconsistency;
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_replica::{
     CompactedLog, CreateError, DiskReservations, DivergedReplica, Encoded, Envelope, EnvelopeError, HealthyReplicas,
-    Host, HostConfig, LogTotals, Membership, MembershipChange, NextIncarnation, PayloadError, ProposalId, ProposeError,
-    RaftGroupSpec, RaftGroupStatus, ReplicaPosition, TakeoverError, TransferError,
+    Host, HostConfig, LogTotals, Membership, MembershipChange, MissingPayloads, NextIncarnation, PayloadError,
+    ProposalId, ProposeError, RaftGroupSpec, RaftGroupStatus, ReplicaPosition, TakeoverError, TransferError,
 };
 
 use crate::cluster::replicas::workers::{Worker, WorkerInput, WorkerOutput, WorkerPool, worker_of};
@@ -369,10 +369,18 @@ impl Hosts {
         self.host(group).missing_up_to(group)
     }
 
+    pub fn missing_payloads(&self, group: RaftGroupId) -> MissingPayloads {
+        self.host(group).missing_payloads(group)
+    }
+
+    pub fn awaits_snapshot(&self, group: RaftGroupId) -> bool {
+        self.host(group).awaits_snapshot(group)
+    }
+
     pub(crate) fn begin_next_incarnation(
         &mut self,
         incarnation: NextIncarnation,
-        renew: impl FnOnce(AnyMachine, u64) -> AnyMachine,
+        renew: impl FnOnce(AnyMachine, &MissingPayloads) -> AnyMachine,
         now: Instant,
     ) -> Result<(), TakeoverError> {
         self.host_mut(RaftGroupId(incarnation.key.group)).begin_next_incarnation(incarnation, renew, now)

@@ -164,7 +164,7 @@ fn group_in_words(group: &RaftGroupRecoveryPlan) -> String {
                 copy.messages,
                 match copy.lacks {
                     0 => String::new(),
-                    lacks => format!(" (it waits to be synchronised, and lacks {lacks} from before it came)"),
+                    lacks => format!(" (it waits to be synchronised, and lacks {lacks} older messages)"),
                 },
                 at.index,
                 at.term,
@@ -181,7 +181,7 @@ fn group_in_words(group: &RaftGroupRecoveryPlan) -> String {
         Outcome::Damaged => {
             let lost: u64 = group.queues.iter().map(|queue| queue.unreadable).max().unwrap_or(0);
             format!(
-                "goes on from the copy of {source}; LOST: {lost} messages from before it came; MAY BE LOST: what was confirmed \
+                "goes on from the copy of {source}; LOST: {lost} older messages that it lacks; MAY BE LOST: what was confirmed \
                  after its end"
             )
         }

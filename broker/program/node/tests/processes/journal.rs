@@ -65,7 +65,7 @@ async fn journal_inspect_and_verify_name_damaged_files_and_groups() {
         {
             assert!(text(&told).contains(words), "`{words}` in: {}", text(&told));
         }
-        waiting += usize::from(text(&told).contains("does not vote yet: it waits to be synchronised"));
+        waiting += usize::from(text(&told).contains("is not complete yet: it waits to be synchronised"));
         let verified = journal("verify", &member.data_dir, &["--json"]);
         assert_eq!(verified.status.code(), Some(0), "{verified:?}");
         let found = parsed(&verified);

@@ -49,23 +49,23 @@ impl QueueMachine {
         self.take_out(&|index| entries.contains(&index))
     }
 
-    /// Number of messages whose contents are in entries up to this index.
-    pub fn messages_up_to(&self, index: u64) -> u64 {
-        let is_old = |at: &u64| self.repacked.holder(*at) <= index;
-        let held = self.queues.values().map(|queue| queue.indexes().filter(is_old).count());
-        let dead = self.dead_letters.indexes().filter(is_old).count();
-        let in_streams = self.streams().map(|(_, stream)| stream.messages_in(&|at| at <= index));
+    /// Number of messages whose contents are in the lost entries.
+    pub fn messages_in(&self, is_lost: &dyn Fn(u64) -> bool) -> u64 {
+        let is_in_lost = |at: &u64| is_lost(self.repacked.holder(*at));
+        let held = self.queues.values().map(|queue| queue.indexes().filter(is_in_lost).count());
+        let dead = self.dead_letters.indexes().filter(is_in_lost).count();
+        let in_streams = self.streams().map(|(_, stream)| stream.messages_in(is_lost));
         (held.sum::<usize>() + dead) as u64 + in_streams.sum::<u64>()
     }
 
-    /// Removes all messages whose contents are in entries up to this index. Returns their number by queue. Sessions and
+    /// Removes all messages whose contents are in the lost entries. Returns their number by queue. Sessions and
     /// consumers continue, and consumers get other messages instead. Their gateways learn of these messages from
     /// [`QueueMachine::state_enter`], as after any change of the leader.
     ///
     /// Call this in the new incarnation ([`QueueMachine::in_incarnation`]), so that the new deliveries have numbers
     /// that no gateway knows.
-    pub fn continue_without(&mut self, up_to: u64) -> BTreeMap<QueueId, u64> {
-        let lost = self.take_out(&|index| index <= up_to);
+    pub fn continue_without(&mut self, is_lost: &dyn Fn(u64) -> bool) -> BTreeMap<QueueId, u64> {
+        let lost = self.take_out(is_lost);
         let now_ms = self.time_ms();
         for queue in self.queues.values_mut() {
             queue.dispatch(now_ms, &mut Vec::new());

@@ -373,7 +373,7 @@ proptest! {
             };
         }
         let Shop { mut group, now_ms, .. } = shop;
-        group.machine.continue_without(group.index / 2);
+        group.machine.continue_without(&|at| at <= group.index / 2);
         group.machine.check_invariants().expect("consistent after a loss");
         group.machine.forget_gateways();
         for round in 1..=90 {

@@ -318,10 +318,10 @@ fn a_queue_recovered_from_a_partial_replica_keeps_its_consumers() {
     let before = group.machine.messages(QUEUE).expect("the queue");
     let missing_up_to = before[2].0.index;
     assert_eq!(group.machine.stats(QUEUE).expect("the queue").unacked, 2);
-    assert_eq!(group.machine.messages_up_to(missing_up_to), 3);
+    assert_eq!(group.machine.messages_in(&|at| at <= missing_up_to), 3);
     let last_seq = group.machine.last_seq(HOME);
     group.machine = group.machine.clone().in_incarnation(2);
-    assert_eq!(group.machine.continue_without(missing_up_to), BTreeMap::from([(QUEUE, 3)]));
+    assert_eq!(group.machine.continue_without(&|at| at <= missing_up_to), BTreeMap::from([(QUEUE, 3)]));
     assert_eq!(group.machine.last_seq(HOME), last_seq, "its gateway goes on where it was");
     let stats = group.machine.stats(QUEUE).expect("the queue");
     assert_eq!(

@@ -141,8 +141,8 @@ fn a_recovery_loses_repacked_messages_only_with_their_new_entry() {
     let mut log = Log::sparse(None);
     log.apply(log.repack_commands());
     let Group { mut machine, index, .. } = log.group;
-    assert_eq!([index - 1, index].map(|up_to| machine.messages_up_to(up_to)), [0, 2 * BATCHES]);
-    assert_eq!(machine.continue_without(index - 1), BTreeMap::new());
+    assert_eq!([index - 1, index].map(|up_to| machine.messages_in(&|at| at <= up_to)), [0, 2 * BATCHES]);
+    assert_eq!(machine.continue_without(&|at| at < index), BTreeMap::new());
     assert_eq!(machine.lose(&BTreeSet::from([index])), BTreeMap::from([(QUEUE, 2 * BATCHES)]));
     assert_eq!((machine.live_indexes(), machine.check_invariants()), (vec![], Ok(())));
 }

@@ -301,14 +301,14 @@ fn a_forwarded_message_that_was_lost_is_taken_again() {
     let mut log = StreamLog::new(UNLIMITED);
     log.ask(forward.clone());
     assert_eq!(log.ask(forward.clone()), QueueReply::HadIt);
-    log.group.machine.continue_without(log.group.index);
+    log.group.machine.continue_without(&|at| at <= log.group.index);
     assert_eq!((log.ask(forward), log.listing().as_str()), (QueueReply::Taken, "1:a"));
 }
 
 #[test]
 fn lost_payloads_leave_holes() {
     let mut log = two_chunks();
-    assert_eq!(log.group.machine.messages_up_to(3), 2);
+    assert_eq!(log.group.machine.messages_in(&|at| at <= 3), 2);
     assert_eq!(log.group.machine.lose(&[3].into()), [(QUEUE, 1)].into());
     log.give_up_dead();
     log.group.reload();

@@ -94,8 +94,8 @@ impl Model {
                 let before = self.kept.len();
                 self.kept.retain(|one| !lost.iter().any(|it| (it.first..it.end()).contains(&one.offset)));
                 let count = (before - self.kept.len()) as u64;
-                assert_eq!(self.log.group.machine.messages_up_to(up_to), count);
-                assert_eq!(self.log.group.machine.continue_without(up_to).values().sum::<u64>(), count);
+                assert_eq!(self.log.group.machine.messages_in(&|at| at <= up_to), count);
+                assert_eq!(self.log.group.machine.continue_without(&|at| at <= up_to).values().sum::<u64>(), count);
                 self.log.lead(vec![]);
             }
         }

@@ -167,7 +167,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     pub fn pin(&mut self, key: RaftGroupKey, after: u64) -> Option<PinId> {
         // After a start, the machine may list payloads that were given up later in its log.
         let group = self.source(key).filter(|group| group.applied >= group.started_commit)?;
-        if group.applied == 0 || group.lacks_up_to() > after {
+        if group.applied == 0 || group.lacks_up_to() > after || group.freed_for.is_some() {
             return None;
         }
         let (index, term) = (group.applied, group.log().term(group.applied).ok()?);

@@ -18,7 +18,7 @@ pub struct ReplicaPosition {
     pub generation: u32,
     pub term: u64,
     pub applied: u64,
-    /// Whether it lacks older messages (see [`Host::join_partially`]).
+    /// Whether it lacks older messages (see [`Host::join_partially`] and [`Host::awaits_snapshot`]).
     pub is_partial: bool,
     /// The voters, as two lists for a joint membership. Empty unless the replica leads, and has applied everything that
     /// earlier leaders committed.
@@ -69,7 +69,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             generation: group.me.generation,
             term: group.term(),
             applied: group.applied,
-            is_partial: group.lacks_up_to() > 0,
+            is_partial: group.lacks_up_to() > 0 || group.freed_for.is_some(),
             leads: if leads { group.voter_sets.iter().map(replicas).collect() } else { Vec::new() },
         })
     }

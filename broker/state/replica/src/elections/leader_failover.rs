@@ -78,7 +78,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     fn may_campaign(&self) -> bool {
-        self.raw.raft.promotable() && !self.is_leader() && !self.installing
+        self.raw.raft.promotable() && !self.is_leader() && !self.installing && self.freed_for.is_none()
     }
 
     /// Advances raft-rs' clock. While a candidate waits for votes, its clock runs slower after each round without

@@ -24,6 +24,7 @@ use raft::Storage;
 use raft::eraftpb::{ConfState, HardState};
 use tracing::{info, warn};
 
+use crate::forced_recovery::missing_payloads::MissingPayloads;
 use crate::forced_recovery::read_offline_replica::first_records;
 use crate::group::in_flight_writes::AfterWrite;
 use crate::group::{Group, Start};
@@ -149,15 +150,14 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Makes this member's copy the first replica of the group's next incarnation. The old incarnation ends on this
     /// member immediately. This member leads the new incarnation once the copy is written.
     ///
-    /// `renew` adapts the machine. Its second argument is the index up to which payloads may be missing here
-    /// ([`Host::missing_up_to`]). The machine must continue without those messages.
+    /// `renew` adapts the machine, which must continue without the messages whose payloads are missing here.
     ///
     /// # Errors
     /// The copy is missing or unusable, or some of its records are not durable yet.
     pub fn begin_next_incarnation(
         &mut self,
         incarnation: NextIncarnation,
-        renew: impl FnOnce(M, u64) -> M,
+        renew: impl FnOnce(M, &MissingPayloads) -> M,
         now: Instant,
     ) -> Result<(), TakeoverError> {
         self.cx.now = now;
@@ -191,8 +191,8 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         group.incoming = None;
         let gone = HostOutput::LeaderChanged { group: id, leader: None, term: group.term(), me_leading: false };
         self.cx.outbox.push_back(gone);
-        let missing_up_to = group.lacks_up_to();
-        group.machine = renew(group.machine, missing_up_to);
+        let missing = group.missing_payloads();
+        group.machine = renew(group.machine, &missing);
         // Payloads that died need no report to the journal, because the old incarnation is destroyed as a whole.
         group.machine.take_dead();
         let live = group.machine.live_indexes();
@@ -357,6 +357,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             vote,
             commit: index,
             missing_up_to: 0,
+            freed_for: None,
             history: TermHistory::default(),
         });
         self.unpark(key);

@@ -55,6 +55,8 @@ pub struct RaftGroupCopy<M> {
     payloads: Vec<(u64, Location)>,
     /// For a partial replica: payloads at or below this index may be missing. Otherwise 0.
     missing_up_to: u64,
+    /// Whether bodies were freed for a Raft snapshot that the copy has not reached.
+    awaits_snapshot: bool,
 }
 
 impl<M: Machine> RaftGroupCopy<M> {
@@ -114,6 +116,7 @@ impl<M: Machine> RaftGroupCopy<M> {
             machine,
             payloads: recovered.bodies,
             missing_up_to: stored.missing_up_to,
+            awaits_snapshot: stored.freed_for.is_some_and(|snapshot| snapshot.index > commit),
         };
         for entry in recovered.entries.into_iter().take_while(|entry| entry.index <= up_to) {
             copy.payloads.push((entry.index, entry.location));
@@ -194,6 +197,7 @@ impl<M: Machine> RaftGroupCopy<M> {
             let found = known.find(|(at, _)| *at >= index).filter(|(at, _)| *at == index);
             found.copied().ok_or(match index <= self.missing_up_to {
                 true => CopyError::Unsynchronised,
+                false if self.awaits_snapshot => CopyError::AwaitsSnapshot,
                 false => CopyError::MissingPayload { index },
             })
         };
@@ -252,7 +256,8 @@ pub fn new_incarnation_ops(
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loss {
     pub why: String,
-    /// True if nothing is damaged: the copy only lacks messages from before its partial replica came.
+    /// True if nothing is damaged: the copy only lacks messages from before its partial replica came, or has freed
+    /// them for a Raft snapshot.
     pub is_partial: bool,
     /// The number of unreadable log entries that have readable entries after them.
     pub entries: u64,
@@ -274,7 +279,7 @@ impl RaftGroupCopy<AnyMachine> {
         let (why, is_partial) = match Self::read_up_to(group.clone(), reader, u64::MAX, tail) {
             Ok(copy) => match copy.live_payloads() {
                 Ok(_) => return Ok((copy, None)),
-                Err(why) => (why, copy.lacks_only_older()),
+                Err(why) => (why, copy.awaits_snapshot || copy.lacks_only_older()),
             },
             Err(why) => (why, false),
         };
@@ -304,6 +309,7 @@ impl RaftGroupCopy<AnyMachine> {
             machine,
             payloads: group.bodies,
             missing_up_to: conf.missing_up_to,
+            awaits_snapshot: conf.freed_for.is_some_and(|snapshot| snapshot.index > state.commit),
         };
         let mut loss = Loss { why, ..Loss::default() };
         for entry in group.entries {

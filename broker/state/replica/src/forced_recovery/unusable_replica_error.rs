@@ -38,6 +38,8 @@ pub enum CopyError {
     CheckpointAfterCut { index: u64, cut: u64 },
     #[error("it waits to be synchronised: it has no messages from before it came")]
     Unsynchronised,
+    #[error("it was catching up, and has freed messages that its leader had removed or rewritten")]
+    AwaitsSnapshot,
     #[error("the contents of entry {index} are not on disk")]
     MissingPayload { index: u64 },
     /// `damage` is why the copy is not whole, and the other field why no part of it can be used either.

@@ -10,9 +10,9 @@ use raft::{Progress, ProgressState};
 use crate::group::Group;
 use crate::host::context::Context;
 
-/// A replica that lacks at most this many entries counts as in sync, as in the member's health stats. Under load, a
-/// healthy follower is always a little behind.
-const IN_SYNC_LAG: u64 = 1_000;
+/// A replica that lacks at most this many entries counts as in sync, so that publishes wait for it instead of being
+/// rejected. Under load, a healthy follower is always a little behind.
+pub(super) const IN_SYNC_LAG: u64 = 1_000;
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Returns the voters that count as copies. For a joint membership, only the new voters count, since the other
@@ -62,10 +62,11 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         replica == self.me.raft_id() || (answers && progress.state != ProgressState::Snapshot && near)
     }
 
-    /// As `voters_in_sync`, but a voter counts only once it has answered this leader.
+    /// As `voters_in_sync`, but a voter counts only if it has answered this leader, and does not lag.
     pub fn voters_known_in_sync<E>(&self, cx: &Context<E>) -> usize {
         let has_answered = |voter: u64| self.raw.raft.prs().get(voter).is_some_and(|progress| progress.matched > 0);
         let voters = self.voter_sets.first().map(Vec::as_slice).unwrap_or_default();
-        voters.iter().filter(|voter| has_answered(**voter) && self.is_in_sync(**voter, cx)).count()
+        let counts = |voter: u64| has_answered(voter) && self.is_in_sync(voter, cx) && !self.is_lagging(voter, cx);
+        voters.iter().filter(|voter| counts(**voter)).count()
     }
 }

@@ -6,6 +6,7 @@
 //! | `ready_loop` | the Ready loop |
 //! | `in_flight_writes` | batches handed to the journal, and the actions that follow once they are durable |
 //! | `in_sync_replicas` | counts the voters that have an entry on disk |
+//! | `lagging_replicas` | finds the replicas that could not acknowledge an entry within seconds |
 //! | `ticks` | ticks and quiescence |
 //! | `replica_without_backlog` | replicas that follow a group without its older messages |
 //! | `invariants` | checks of a replica between two calls |
@@ -13,6 +14,7 @@
 pub(crate) mod in_flight_writes;
 pub(crate) mod in_sync_replicas;
 pub(crate) mod invariants;
+pub(crate) mod lagging_replicas;
 pub(crate) mod ready_loop;
 pub(crate) mod receive;
 pub(crate) mod replica_without_backlog;
@@ -32,10 +34,11 @@ use crate::archive::export::Pin;
 use crate::archive::log_retention::Floor;
 use crate::elections::leader_failover::LateVotes;
 use crate::elections::slow_network_handover::ReplicationWait;
+use crate::group::lagging_replicas::CommitSamples;
 use crate::host::context::{Context, Header, mix};
 use crate::host::replica_lifecycle::INITIAL_INDEX;
 use crate::host_inputs_and_outputs::{
-    HostOutput, PeerStatus, ProposalId, ProposeError, RaftGroupStatus, Role, is_machine_payload,
+    EntryId, HostOutput, PeerStatus, ProposalId, ProposeError, RaftGroupStatus, Role, is_machine_payload,
 };
 use crate::log::GroupLog;
 use crate::log::background_snapshot_codec::Preparing;
@@ -116,6 +119,7 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub unheard: BTreeSet<u64>,
     /// On the leader: replicas that lacked entries at the last tick.
     pub behind: BTreeMap<u64, LaggingReplica>,
+    pub commit_samples: CommitSamples,
     /// Up to `applied`.
     pub history: TermHistory,
     /// The highest term of any envelope.
@@ -194,6 +198,9 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// Payloads at or below this index may be missing here; see [`crate::group::replica_without_backlog`]. The index is 0 for a complete
     /// replica, and `u64::MAX` for a partial replica that has received nothing yet.
     pub missing_up_to: u64,
+    /// The last entry of the Raft snapshot for which bodies were freed, until it is applied; see
+    /// [`crate::snapshot::obsolete_bodies`].
+    pub freed_for: Option<EntryId>,
     /// Set when the replica has read something that only a newer build understands, or has diverged. It is about to
     /// be quarantined.
     pub outdated: Option<QuarantineCause>,
@@ -214,6 +221,8 @@ pub(crate) struct Start<M, R> {
     pub commit: u64,
     /// See [`Group::missing_up_to`].
     pub missing_up_to: u64,
+    /// See [`Group::freed_for`].
+    pub freed_for: Option<EntryId>,
     pub history: TermHistory,
 }
 
@@ -269,6 +278,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             quiesced_without: false,
             unheard: BTreeSet::new(),
             behind: BTreeMap::new(),
+            commit_samples: CommitSamples::settled(start.commit, cx.now),
             history: start.history,
             highest_term_heard: 0,
             has_denied_vote: false,
@@ -306,6 +316,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             delivers_until: Instant(0),
             distrust_bodies: false,
             missing_up_to: start.missing_up_to,
+            freed_for: start.freed_for,
             outdated: None,
         };
         group.update_membership();
@@ -363,7 +374,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn stored_conf(&self) -> StoredConf {
         let (changed_at, generation) = (self.changed_at, self.me.generation);
         let history = self.shared_history().cloned().unwrap_or_default();
-        StoredConf { conf: self.conf(), changed_at, generation, missing_up_to: self.missing_up_to, history }
+        let (missing_up_to, freed_for) = (self.missing_up_to, self.freed_for);
+        StoredConf { conf: self.conf(), changed_at, generation, missing_up_to, freed_for, history }
     }
 
     /// Returns the voters of both halves of the membership, ascending.
@@ -533,6 +545,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 voter: prs.conf().voters().contains(*id),
                 matched: progress.matched,
                 lag: self.last().saturating_sub(progress.matched),
+                lagging: self.is_lagging(*id, cx),
                 live: cx.is_up(*id) && !self.unheard.contains(id) && !self.is_stuck(*id),
                 snapshot: progress.state == ProgressState::Snapshot,
                 snapshot_percent: self.outgoing.get(&ReplicaId::from_raft_id(*id)).map(Outgoing::percent),

@@ -26,6 +26,7 @@ use crate::wire_messages::{Body, entry_payload, is_sendable};
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn process(&mut self, cx: &mut Context<M::Effect>) {
+        self.commit_freed_entry();
         loop {
             while self.raw.has_ready() {
                 self.process_one(cx);
@@ -236,6 +237,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             }
         }
         self.raw.advance_apply_to(last);
+        self.freed_for = self.freed_beyond(last);
         self.announce(cx);
     }
 

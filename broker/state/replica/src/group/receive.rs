@@ -102,6 +102,14 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         match kind {
             // Only the leader may name its successor. A replica whose log is being replaced cannot campaign.
             MessageType::MsgTimeoutNow if self.leader() != Some(from) || self.installing => return,
+            // A replica that lacks bodies must not lead, even if peers with older disks would elect it.
+            MessageType::MsgTimeoutNow
+            | MessageType::MsgRequestPreVoteResponse
+            | MessageType::MsgRequestVoteResponse
+                if self.freed_for.is_some() && !message.reject =>
+            {
+                return;
+            }
             // The leader has stepped down. In a crowd, this replica would trust it for long, and refuse all votes.
             MessageType::MsgRequestPreVote
                 if self.is_overloaded(cx) && self.leader() == Some(from) && term > self.term() =>

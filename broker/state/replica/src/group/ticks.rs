@@ -9,6 +9,7 @@ use raft::{Progress, StateRole};
 use tracing::debug;
 
 use crate::group::Group;
+use crate::group::lagging_replicas::CommitSamples;
 use crate::host::context::Context;
 use crate::wire_messages::Body;
 
@@ -18,6 +19,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             if self.is_overloaded(cx) { self.tick_overloaded(cx) } else { self.tick_raft() }
         }
         self.idle_ticks += 1;
+        self.commit_samples.tick(self.commit(), cx.now);
         self.tick_sending(cx);
         self.tick_receiving(cx);
         if self.has_dead_left(cx) {
@@ -91,6 +93,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn become_idle(&mut self, cx: &mut Context<M::Effect>) {
         self.quiesced = true;
+        self.commit_samples = CommitSamples::settled(self.commit(), cx.now);
         cx.active.remove(&self.id);
         self.raw.raft.maybe_free_inflight_buffers();
     }

@@ -316,16 +316,19 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.running(group).map_or(0, |group| group.voters_in_sync(&self.cx))
     }
 
-    /// As [`Host::voters_in_sync`], but a voter counts only once it has answered this leader. A damaged replica never
-    /// answers.
+    /// As [`Host::voters_in_sync`], but a voter counts only if it has answered this leader, and could acknowledge a new
+    /// entry within seconds. A damaged replica never answers.
     pub fn voters_known_in_sync(&self, group: RaftGroupId) -> usize {
         self.running(group).map_or(0, |group| group.voters_known_in_sync(&self.cx))
     }
 
-    /// On the group's leader, tells whether the member's replica answers and has nearly the whole log. The replica need
+    /// On the group's leader, tells whether the member's replica answers and does not lag. The replica need
     /// not be a voter. A learner that has not reported its log position does not count.
     pub fn is_in_sync(&self, group: RaftGroupId, member: MemberId) -> bool {
-        let replica_in = |group: &Group<M, R>| Some(group.is_in_sync(group.replica_on(member)?.raft_id(), &self.cx));
+        let replica_in = |group: &Group<M, R>| {
+            let replica = group.replica_on(member)?.raft_id();
+            Some(group.is_in_sync(replica, &self.cx) && !group.is_lagging(replica, &self.cx))
+        };
         self.running(group).and_then(replica_in).unwrap_or(false)
     }
 

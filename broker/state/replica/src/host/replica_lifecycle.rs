@@ -126,6 +126,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             vote: (INITIAL_TERM, vote),
             commit: INITIAL_INDEX,
             missing_up_to: 0,
+            freed_for: None,
             history: TermHistory::default(),
         };
         self.start(start);
@@ -190,6 +191,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             vote,
             commit,
             missing_up_to,
+            freed_for: None,
             history: TermHistory::default(),
         });
         self.unpark(key);
@@ -235,6 +237,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             vote: (INITIAL_TERM, self.cx.me.0),
             commit: INITIAL_INDEX,
             missing_up_to: 0,
+            freed_for: None,
             history: TermHistory::default(),
         });
         // Parked envelopes are handled only now that this replica leads. Handled earlier, an envelope of a later term
@@ -347,8 +350,20 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             self.cx.writes.push_lazily(Op::Dead { key, indexes: dead }, self.cx.now);
         }
         let (applied, vote) = (checkpoint.index, (state.term, state.vote));
-        let StoredConf { changed_at, generation, missing_up_to, history, .. } = stored;
-        Ok(Start { key, generation, changed_at, log, machine, applied, vote, commit, missing_up_to, history })
+        let StoredConf { changed_at, generation, missing_up_to, freed_for, history, .. } = stored;
+        Ok(Start {
+            key,
+            generation,
+            changed_at,
+            log,
+            machine,
+            applied,
+            vote,
+            commit,
+            missing_up_to,
+            freed_for,
+            history,
+        })
     }
 
     pub(crate) fn start(&mut self, start: Start<M, R>) {

@@ -40,7 +40,7 @@ pub struct Encoding {
 pub(crate) type AnyDecoded = Box<dyn Any + Send>;
 
 enum Work {
-    State(StateLabel, Box<dyn FnOnce() -> State + Send>),
+    State(Box<StateLabel>, Box<dyn FnOnce() -> State + Send>),
     Payloads(Box<dyn FnOnce() -> Read + Send>),
     Entries(Box<dyn FnOnce() -> EntriesRead + Send>),
     Decoding { id: u64, work: Box<dyn FnOnce() -> AnyDecoded + Send> },
@@ -121,7 +121,7 @@ impl Encoding {
 
     pub fn run(self) -> Encoded {
         let done = match self.work {
-            Work::State(label, work) => Done::State(Box::new(label), guarded(work)),
+            Work::State(label, work) => Done::State(label, guarded(work)),
             Work::Payloads(work) => Done::Payloads(work()),
             Work::Entries(work) => Done::Entries(Box::new(work())),
             Work::Decoding { id, work } => Done::Decoded { id, state: guarded(work) },
@@ -197,7 +197,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
         let (machine, bodies) = (self.machine.clone(), is_snapshot.then(|| self.log().bodies().clone()));
         let work = Box::new(move || encode_state(&machine, bodies.as_ref().map(|bodies| (prefix, bodies))));
-        cx.outbox.push_back(HostOutput::Encode(Encoding { key: self.key, work: Work::State(label, work) }));
+        cx.outbox.push_back(HostOutput::Encode(Encoding { key: self.key, work: Work::State(Box::new(label), work) }));
     }
 
     /// Takes the result of an encoding. Ignores a result that the group no longer waits for.

@@ -67,7 +67,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         !cx.keeps_history() && self.checkpoint_pending.is_none() && !self.installing
     }
 
-    fn take_checkpoint(&mut self, cx: &mut Context<M::Effect>) {
+    pub fn take_checkpoint(&mut self, cx: &mut Context<M::Effect>) {
         let index = self.applied;
         let Ok(term) = self.log().term(index) else {
             impossible!("the log knows the term of the last applied entry");
@@ -88,7 +88,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Hands the encoded state of the pending checkpoint to the journal.
     pub fn checkpoint_encoded(&mut self, label: StateLabel, machine: Bytes, cx: &mut Context<M::Effect>) {
         self.checkpoint_size = machine.len() as u64;
-        if cx.keeps_history() {
+        if cx.keeps_history() && self.freed_for.is_none() {
             (self.checkpoint_pending, self.checkpoint_wanted) = (None, true);
             return;
         }
@@ -107,6 +107,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if stored {
             self.checkpoint = self.checkpoint.max(index);
             self.checkpoint_lost = false;
+            self.freeing_recorded(id);
             self.maybe_compact(cx);
             // The next checkpoint may have become due meanwhile. A group without new entries would never notice that.
             self.maybe_checkpoint(cx);

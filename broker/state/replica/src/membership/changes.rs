@@ -124,6 +124,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             || cx.is_live(replica.member)
                 && !self.unheard.contains(&replica.raft_id())
                 && !self.is_stuck(replica.raft_id())
+                && !self.is_lagging(replica.raft_id(), cx)
                 && progress
                     .is_some_and(|progress| progress.matched > 0 && progress.matched + CAUGHT_UP_LAG >= self.commit())
     }

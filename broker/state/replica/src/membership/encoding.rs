@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState};
 
 use crate::byte_codec::{Malformed, Reader, put_varint};
-use crate::host_inputs_and_outputs::{HOST_PAYLOAD, MembershipChange};
+use crate::host_inputs_and_outputs::{EntryId, HOST_PAYLOAD, MembershipChange};
 use crate::log::fork_detection::TermHistory;
 use holdfast_machines::ids::ReplicaId;
 
@@ -16,6 +16,9 @@ const CONF_VERSION: u8 = 2;
 const PARTIAL_CONF_VERSION: u8 = 3;
 /// Adds the history. Needs [`holdfast_machines::MachineVersion::TERM_HISTORIES`].
 const HISTORY_CONF_VERSION: u8 = 4;
+/// Precedes any of the others, with the entry for which bodies were freed. Needs
+/// [`holdfast_machines::MachineVersion::FREED_BODIES`].
+const FREED_CONF_VERSION: u8 = 5;
 
 /// A group's membership at an index, and facts about the replica that stores it.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -28,6 +31,8 @@ pub(crate) struct StoredConf {
     pub generation: u32,
     /// See [`crate::group::Group::missing_up_to`]. Ignored in a snapshot that is being sent.
     pub missing_up_to: u64,
+    /// See [`crate::group::Group::freed_for`]. Ignored in a snapshot that is being sent.
+    pub freed_for: Option<EntryId>,
     /// Up to the same index.
     pub history: TermHistory,
 }
@@ -36,6 +41,11 @@ impl StoredConf {
     /// Lists are sorted, so that equal memberships give equal bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
+        if let Some(EntryId { index, term }) = self.freed_for {
+            out.put_u8(FREED_CONF_VERSION);
+            put_varint(&mut out, index);
+            put_varint(&mut out, term);
+        }
         if !self.history.is_empty() {
             out.put_u8(HISTORY_CONF_VERSION);
             put_varint(&mut out, self.missing_up_to);
@@ -62,7 +72,11 @@ impl StoredConf {
 
     pub fn decode(bytes: &Bytes) -> Result<StoredConf, Malformed> {
         let mut reader = Reader::new(bytes.clone());
-        let (missing_up_to, history) = match reader.u8()? {
+        let (freed_for, version) = match reader.u8()? {
+            FREED_CONF_VERSION => (Some(EntryId { index: reader.varint()?, term: reader.varint()? }), reader.u8()?),
+            version => (None, version),
+        };
+        let (missing_up_to, history) = match version {
             CONF_VERSION => (0, TermHistory::default()),
             PARTIAL_CONF_VERSION => (reader.varint()?, TermHistory::default()),
             HISTORY_CONF_VERSION => (reader.varint()?, TermHistory::decode(&mut reader)?),
@@ -77,7 +91,7 @@ impl StoredConf {
             }
         }
         reader.end()?;
-        Ok(StoredConf { conf, changed_at, generation, missing_up_to, history })
+        Ok(StoredConf { conf, changed_at, generation, missing_up_to, freed_for, history })
     }
 }
 

@@ -255,6 +255,7 @@ impl<M: Machine, R: EntryReader> OnlineRepair<M, R> {
             vote: (state.term, state.vote),
             commit: state.commit,
             missing_up_to: before.missing_up_to,
+            freed_for: before.freed_for,
             history: before.history,
         };
         let group = Group::new(start, cx).map_err(|error| format!("raft refuses to go on: {error}"))?;

@@ -125,6 +125,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             vote: (state.term, state.vote),
             commit: state.commit,
             missing_up_to: stored.missing_up_to,
+            freed_for: stored.freed_for,
             history: stored.history,
         };
         let group = Group::new(start, cx).map_err(|error| format!("raft refuses to go on: {error}"))?;

@@ -78,6 +78,22 @@ impl DiskBudget {
         self.space.low
     }
 
+    pub fn free_bytes(&self) -> u64 {
+        self.space.free_bytes
+    }
+
+    /// Whether half of the space that the disk alarm allows is used.
+    pub fn is_half_full(&self) -> bool {
+        !self.has_headroom(self.space.total_bytes.saturating_sub(self.space.limit_bytes) / 2)
+    }
+
+    /// Tells whether copies can take `bytes` more, and stay clear of the disk alarm. The margin is as large as the
+    /// journal's reserve, which is enough for garbage collection to work in.
+    pub fn has_headroom(&self, bytes: u64) -> bool {
+        let Space { total_bytes, free_bytes, limit_bytes, reserve_bytes, low } = self.space;
+        total_bytes == 0 || (!low && free_bytes.saturating_sub(limit_bytes) >= self.taken() + bytes + reserve_bytes)
+    }
+
     pub fn reserve(&self, bytes: u64) -> DiskReservation {
         self.reservations.0.promised.fetch_add(bytes, Ordering::Relaxed);
         DiskReservation { of: self.reservations.clone(), bytes }

@@ -22,13 +22,15 @@ use crate::group::Group;
 use crate::group::in_flight_writes::AfterWrite;
 use crate::host::context::Context;
 use crate::host::panic_guard::Panic;
-use crate::host_inputs_and_outputs::HostOutput;
+use crate::host_inputs_and_outputs::{EntryId, HostOutput};
 use crate::log::background_snapshot_codec::{AnyDecoded, Encoding};
 use crate::log::body_locations::{Bodies, PlacedBody, Seeker};
 use crate::membership::encoding::StoredConf;
 use crate::repair::quarantine_too_new_data::QuarantineCause;
 use crate::snapshot::disk_reservation::{DiskReservation, SpaceBackoff};
+use crate::snapshot::obsolete_bodies::Freeing;
 use crate::snapshot::send::first_payload;
+use crate::snapshot::space_wait::SpaceWait;
 use crate::wire_messages::{Body, SnapshotChunk, SnapshotOffer, SnapshotResponse, SnapshotState};
 
 /// About the size of a record in an encoded state.
@@ -55,7 +57,7 @@ struct Decoding {
 }
 
 /// How far an unfinished snapshot has come. A payload never becomes live again, so all that a snapshot at `index` or
-/// above needs up to `up_to` is here too.
+/// above needs up to `up_to` is here too, unless it was freed for a later one.
 #[derive(Clone, Copy)]
 pub(crate) struct Received {
     index: u64,
@@ -80,7 +82,11 @@ pub(crate) struct Incoming<M> {
     machine: Option<(M, Bytes, Vec<u64>)>,
     pub(crate) bodies: Bodies,
     /// The size of the payloads that have arrived.
-    bytes: u64,
+    pub(super) bytes: u64,
+    pub(super) freeing: Freeing,
+    pub(super) space_wait: Option<SpaceWait>,
+    /// The chunk that waits for disk space, and those that were already on their way.
+    paused_chunks: Vec<SnapshotChunk>,
     /// If an earlier snapshot of this group found no space, disk space is reserved for this one, so that no copy of
     /// another group takes it. The reservation is as large as the part of the earlier snapshot that had arrived.
     _reservation: Option<DiskReservation>,
@@ -144,7 +150,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             // A partial replica does not ask for the older payloads, since it is meant to follow the group without
             // them.
             let have = here.max(self.missing_with(&offer));
-            let received = self.received.take().filter(|received| received.index <= offer.index);
+            let complete_at = self.freed_beyond(offer.index).map_or(offer.index, |later| later.index);
+            let received = self.received.take().filter(|received| received.index <= complete_at);
             let have = have.max(received.map_or(0, |received| received.up_to));
             self.received = received;
             info!(group = %self.id, %from, index = offer.index, have, "receiving a raft snapshot");
@@ -161,6 +168,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 bodies: Bodies::default(),
                 bytes: received.map_or(0, |received| received.bytes),
                 _reservation: self.space_backoff.map(|backoff| cx.disk_budget.reserve(backoff.bytes)),
+                freeing: Freeing::NotBegun,
+                space_wait: None,
+                paused_chunks: Vec::new(),
                 written: 0,
                 out_of_space: false,
                 last_heard: cx.now,
@@ -174,7 +184,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     fn want_more(&mut self, cx: &mut Context<M::Effect>) {
         let Some(incoming) = &mut self.incoming else { return };
         incoming.last_heard = cx.now;
-        if incoming.written < incoming.position || incoming.decoding.is_some() {
+        if !incoming.is_durable() || incoming.decoding.is_some() || !incoming.paused_chunks.is_empty() {
             // Answer only once the present chunks are durable. After each answer the sender sends more chunks, which
             // would wait for the disk too.
             return;
@@ -195,7 +205,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if !is_expected || chunk.position < incoming.position {
             return;
         }
-        if let Some(Decoding { later_chunks, .. }) = &mut incoming.decoding {
+        let paused_chunks = Some(&mut incoming.paused_chunks).filter(|chunks| !chunks.is_empty());
+        if let Some(later_chunks) = incoming.decoding.as_mut().map(|it| &mut it.later_chunks).or(paused_chunks) {
             return later_chunks.extend((later_chunks.len() < cx.config.snapshot_window).then_some(chunk));
         }
         if chunk.position > incoming.position || crc32c::crc32c(&chunk.piece) != chunk.crc {
@@ -210,8 +221,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         incoming.last_heard = cx.now;
         let SnapshotOffer { machine_bytes: total, machine_crc, .. } = incoming.offer;
         if chunk.position >= total {
-            let taken = incoming.take_payloads(&chunk);
-            return self.chunk_taken(&chunk, taken, cx);
+            return self.payload_chunk(chunk, cx);
         }
         incoming.machine_bytes.extend_from_slice(&chunk.piece);
         let size = incoming.machine_bytes.len() as u64;
@@ -228,6 +238,33 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         incoming.decoding = Some(Decoding { id, last_chunk: chunk, later_chunks: Vec::new() });
         let work = Encoding::of_received(self.key, id, move || Box::new(decode::<M>(bytes, machine_crc)));
         cx.outbox.push_back(HostOutput::Encode(work));
+    }
+
+    fn payload_chunk(&mut self, chunk: SnapshotChunk, cx: &mut Context<M::Effect>) {
+        let bytes = chunk.piece.len() as u64;
+        // If this chunk completes the snapshot, installing it frees the same bodies.
+        if !(chunk.last && cx.disk_budget.has_headroom(bytes)) {
+            self.free_obsolete_bodies(cx);
+        }
+        let must_wait = self.must_wait_for_space(bytes, cx);
+        let Some(incoming) = &mut self.incoming else { return };
+        if must_wait {
+            return incoming.paused_chunks.push(chunk);
+        }
+        let taken = incoming.take_payloads(&chunk);
+        self.chunk_taken(&chunk, taken, cx);
+    }
+
+    fn resume_paused_chunks(&mut self, cx: &mut Context<M::Effect>) {
+        let Some(first) = self.incoming.as_ref().and_then(|incoming| incoming.paused_chunks.first()) else { return };
+        let bytes = first.piece.len() as u64;
+        self.free_obsolete_bodies(cx);
+        let must_wait = self.must_wait_for_space(bytes, cx);
+        let Some(incoming) = self.incoming.as_mut().filter(|_| !must_wait) else { return };
+        let from = incoming.from;
+        for chunk in std::mem::take(&mut incoming.paused_chunks) {
+            self.snapshot_chunk(from, chunk, cx);
+        }
     }
 
     /// Continues the transfer whose state another thread has decoded, unless it was given up meanwhile.
@@ -336,7 +373,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Gives up a snapshot for which the disk has too little space, and drops its payloads. Another snapshot may be
     /// accepted after a pause.
     fn abort_if_out_of_space(&mut self, cx: &mut Context<M::Effect>) {
-        let is_over = |incoming: &mut Box<Incoming<M>>| incoming.out_of_space && incoming.written == incoming.position;
+        let is_over = |incoming: &mut Box<Incoming<M>>| incoming.out_of_space && incoming.is_durable();
         let Some(incoming) = self.incoming.take_if(is_over) else { return };
         let (from, bytes) = (incoming.from, incoming.bytes);
         warn!(group = %self.id, %from, bytes, "the disk has too little room for a raft snapshot; make the volume larger");
@@ -369,6 +406,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         };
         let missing_up_to = self.missing_with(&offer);
+        let freed_for = self.freed_beyond(offer.index);
         let mut came = Seeker::new(incoming.bodies.iter());
         let here = live.iter().zip(self.log().body_locations(&live));
         let found = here.filter_map(|(index, here)| {
@@ -376,7 +414,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             let here = here.filter(|_| *index <= incoming.committed).or_else(|| Some(earlier()?.location));
             match came.seek(*index).or(here) {
                 Some(location) => Some(Ok(PlacedBody { index: *index, location })),
-                None => (*index > missing_up_to).then_some(Err(*index)),
+                None => (*index > missing_up_to && freed_for.is_none()).then_some(Err(*index)),
             }
         });
         let bodies = match found.collect::<Result<Bodies, u64>>() {
@@ -389,9 +427,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             }
         };
         let (index, index_term) = (offer.index, offer.index_term);
-        let conf = StoredConf { generation: self.me.generation, missing_up_to, ..conf };
+        let conf = StoredConf { generation: self.me.generation, missing_up_to, freed_for, ..conf };
         // Only payloads that are here are listed. The journal would report all others as lost.
-        let live = if missing_up_to > 0 { bodies.iter().map(|body| body.index).collect() } else { live };
+        let live = if bodies.len() < live.len() { bodies.iter().map(|body| body.index).collect() } else { live };
         let metadata = SnapshotMetadata {
             conf_state: Some(conf.conf.clone()).into(),
             index,
@@ -425,6 +463,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let (key, conf, live) = (self.key, install.conf.encode(), install.live);
         self.changed_at = install.conf.changed_at;
         self.missing_up_to = install.conf.missing_up_to;
+        self.freed_for = install.conf.freed_for;
         self.change_durability.in_snapshot = self.changed_at;
         self.checkpoint_size = install.machine_bytes.len() as u64;
         cx.writes.push(Op::Checkpoint { key, index, term, conf, machine: install.machine_bytes });
@@ -448,8 +487,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         batch
     }
 
-    /// Forgets a transfer whose sender has fallen silent.
-    pub fn tick_receiving(&mut self, cx: &Context<M::Effect>) {
+    /// Resumes a transfer that has waited for disk space, and forgets one whose sender has fallen silent.
+    pub fn tick_receiving(&mut self, cx: &mut Context<M::Effect>) {
+        self.resume_paused_chunks(cx);
         let lost = self
             .incoming
             .as_ref()
@@ -465,6 +505,20 @@ fn raft_persisted<M: Machine, R: EntryReader>(group: &Group<M, R>) -> u64 {
 }
 
 impl<M: Machine> Incoming<M> {
+    pub(super) fn last_entry(&self) -> EntryId {
+        EntryId { index: self.offer.index, term: self.offer.index_term }
+    }
+
+    /// The machine and its live indexes, once they have arrived.
+    pub(super) fn state(&self) -> Option<(&M, &[u64])> {
+        self.machine.as_ref().map(|(machine, _, live)| (machine, live.as_slice()))
+    }
+
+    /// Whether all chunks that were taken are on disk.
+    pub(super) fn is_durable(&self) -> bool {
+        self.written >= self.position
+    }
+
     /// `None` until the state has arrived.
     fn received(&self) -> Option<Received> {
         let (_, _, live) = self.machine.as_ref()?;

@@ -173,7 +173,7 @@ fn a_new_leaders_snapshot_reuses_the_old_leaders_reserved_space() {
     assert_eq!(cluster.members[&3].snapshots_installed, 0);
     cluster.crash(1);
     cluster.suspect(1);
-    cluster.run_until(10_000, |cluster| cluster.members[&3].snapshots_installed == 1);
+    cluster.run_until(10_000, |cluster| cluster.members[&3].snapshots_installed == 1 && cluster.leading().is_some());
     assert_caught_up(&mut cluster);
 }
 

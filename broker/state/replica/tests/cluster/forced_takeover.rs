@@ -10,7 +10,7 @@ use crate::ledger::{Ledger, put_sized, take};
 
 const FIRST_TERM: u64 = 1 << 33;
 
-fn next_incarnation() -> NextIncarnation {
+pub fn next_incarnation() -> NextIncarnation {
     let key = group_key(GROUP, Incarnation { counter: 2, nonce: 5 });
     NextIncarnation { key, generation: 7, changed_at: 2, first_term: FIRST_TERM }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_machines::ids::{Incarnation, MemberId, ReplicaId};
 use holdfast_replica::MembershipChange::{AddLearner, Promote};
-use holdfast_replica::{NextIncarnation, Role, group_key};
+use holdfast_replica::{MissingPayloads, NextIncarnation, Role, group_key};
 
 use crate::harness::{Cluster, GROUP, key};
 use crate::ledger::{Ledger, put, take};
@@ -167,8 +167,8 @@ fn a_forced_recovery_from_a_partial_replica_keeps_its_messages() {
         changed_at: 2,
         first_term: 1 << 33,
     };
-    let without = |mut machine: Ledger, missing_up_to: u64| {
-        machine.live.retain(|index| *index > missing_up_to);
+    let without = |mut machine: Ledger, missing: &MissingPayloads| {
+        machine.live.retain(|index| !missing.contains(*index));
         machine
     };
     cluster.with(2, |host, now| host.begin_next_incarnation(incarnation, without, now)).unwrap();
