@@ -4,10 +4,14 @@
 //! It first tries removing half of the faults at a time, and finally single ones (delta debugging, Zeller and
 //! Hildebrandt 2002).
 
+use std::mem::discriminant;
+
+use crate::client::Role;
 use crate::dynamic_faults::DynamicProfile;
+use crate::fault_injection::Fault;
 use crate::mutants::Mutation;
 use crate::run::{Failure, Run};
-use crate::run_plan::{PlanSubset, SECOND_US};
+use crate::run_plan::{Plan, PlanSubset, PlannedClient, SECOND_US};
 
 /// Maximum number of runs.
 const TRIES: usize = 400;
@@ -25,10 +29,27 @@ pub fn minimize(run: &Run) -> Option<(Run, Failure)> {
         clients: Some(run.subset.clients.clone().unwrap_or_else(|| (0..plan.clients.len()).collect())),
         faults_us: Some(plan.faults_us),
     };
-    let play = |subset: &PlanSubset| Run { subset: subset.clone(), ..run.clone() }.play(None).err();
+    let play = |subset: &PlanSubset| {
+        let smaller = Run { subset: subset.clone(), ..run.clone() };
+        can_be_judged(&smaller.plan(), &plan).then(|| smaller.play(None).err())?
+    };
     let (subset, failure) = Search::of(&play, run.subset.clone(), all)?.play_on();
     println!("minimize: replay it with: {}", command(&run.profile.arguments(), run.seed, run.mutation, &subset));
     Some((Run { subset, ..run.clone() }, failure))
+}
+
+/// Whether `smaller` has each kind of client that the verdict on `whole` relies on. Without its last reader, a queue
+/// would seem to have lost its messages.
+fn can_be_judged(smaller: &Plan, whole: &Plan) -> bool {
+    let is_alike = |one: &PlannedClient, other: &PlannedClient| match (&one.role, &other.role) {
+        (Role::Exact(one), Role::Exact(other)) => one == other,
+        (role, other_role) => discriminant(role) == discriminant(other_role) && one.queue == other.queue,
+    };
+    let is_optional = |it: &PlannedClient| matches!(it.role, Role::Producer { .. } | Role::Churner { .. });
+    let is_kept = |client| smaller.clients.iter().flatten().any(|kept| is_alike(kept, client));
+    let late_consumers = |plan: &Plan| plan.faults.iter().filter(|it| matches!(it.fault, Fault::Open { .. })).count();
+    whole.clients.iter().flatten().all(|client| is_optional(client) || is_kept(client))
+        && late_consumers(smaller) == late_consumers(whole)
 }
 
 /// As [`minimize`], for a run that draws its faults. It keeps all clients.
@@ -149,5 +170,24 @@ impl<'a> Search<'a> {
             }
             size /= 2;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run_plan::Profile;
+
+    #[test]
+    fn the_last_reader_of_its_kind_is_never_dropped() {
+        let may_drop = |profile: Profile, place: usize| {
+            let (whole, mut smaller) = (profile.plan(1), profile.plan(1));
+            smaller.clients[place] = None;
+            can_be_judged(&smaller, &whole)
+        };
+        assert!(may_drop(Profile::Small, 0), "the producer");
+        assert!(!may_drop(Profile::Small, 1), "the only consumer");
+        assert!(!may_drop(Profile::Streams, 0), "the client that reads everything at the end");
+        assert!(may_drop(Profile::Streams, 3), "one of two readers");
     }
 }
