@@ -171,6 +171,8 @@ pub struct Process {
     pub archive: Option<ArchiveSettings>,
     /// Size of a new segment of the journal.
     pub segment_bytes: u64,
+    /// The size of a volume that is meant to be nearly full. Its journal works at the pace of the real one.
+    pub volume_bytes: Option<u64>,
     pub running: Option<Running>,
     /// Grows at each start, so that events for an earlier process are dropped.
     pub life: u64,
@@ -210,6 +212,7 @@ impl Process {
             limits: HostConfig::default(),
             archive: None,
             segment_bytes: 256 << 10,
+            volume_bytes: None,
             running: None,
             life: 0,
             paused_until_us: 0,
@@ -245,7 +248,8 @@ impl Process {
             small_checkpoint_bytes: if nonce.is_multiple_of(2) { 1024 } else { 0 },
             low_space_bytes: 4 * self.segment_bytes,
             reserve_bytes: 2 * self.segment_bytes,
-            ..JournalConfig::default()
+            // Segments are tiny here. With the usual blocks, padding would take a fifth of a full volume.
+            block_bytes: if self.volume_bytes.is_some() { 512 } else { JournalConfig::default().block_bytes },
         };
         let (journal, mut recovered) =
             self.disk.open_journal(config).map_err(|error| format!("{}: {error}", self.name))?;
@@ -303,6 +307,18 @@ impl Process {
             links: BTreeMap::new(),
         });
         Ok(found)
+    }
+
+    /// Gives a stopped member an empty volume.
+    pub fn replace_disk(&mut self) {
+        self.disk = SimDisk::default();
+        self.disk.set_capacity(self.volume_bytes);
+    }
+
+    /// Whether a fault has taken space from the volume.
+    #[must_use]
+    pub fn is_disk_filled(&self) -> bool {
+        self.disk.capacity() != self.volume_bytes
     }
 
     #[must_use]

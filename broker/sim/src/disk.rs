@@ -167,8 +167,8 @@ impl SimDisk {
     }
 
     #[must_use]
-    pub fn is_limited(&self) -> bool {
-        self.lock().capacity.is_some()
+    pub fn capacity(&self) -> Option<u64> {
+        self.lock().capacity
     }
 
     /// Plants a bug, or removes it: syncs of the log succeed without doing anything.

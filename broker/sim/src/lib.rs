@@ -26,6 +26,7 @@
 //! | `shovels` | two clusters, which shovels and federation join: each message arrives exactly once |
 //! | `streams` | streams with readers and named consumers, also after restores and recoveries: an offset names one message |
 //! | `kafka` | Kafka clients: idempotent and transactional producers, consumer groups and compaction, also after restores |
+//! | `full_members` | volumes that are 80 % live: each replica catches up, each alarm ends, and health is true |
 //! | `overload` | members whose work takes time, and a fleet of devices: the cluster recovers once the load falls |
 //! | `slow_members` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
 //! | `quotas` | workers without confirms under changing quotas: no job is gone without its results |
@@ -54,6 +55,7 @@ pub mod dynamic_faults;
 mod fail_on_broker_assertion;
 pub mod fault_injection;
 pub mod faults;
+mod full_members;
 pub mod invariants;
 mod jms_prefetch_release;
 pub mod kafka;

@@ -58,6 +58,8 @@ enum ProfileName {
     Growth,
     /// Volumes are small. One fills up, and its replicas move while members die.
     Volumes,
+    /// Volumes are 80 % live. After faults, each replica must catch up and each alarm must end.
+    Full,
     /// Queues with two replicas lose disks for good, and continue by themselves.
     Halves,
     /// Disks are restored from copies of different ages. The newest must be found diverged, and be kept.
@@ -159,6 +161,7 @@ impl Arguments {
             (None, Some(ProfileName::Kafka)) => Profile::Kafka,
             (None, Some(ProfileName::Transactions)) => Profile::Transactions,
             (None, Some(ProfileName::Streams)) => Profile::Streams,
+            (None, Some(ProfileName::Full)) => Profile::Full,
             (None, None) => mutation.map_or(Profile::Mixed, Mutation::profile),
             (None, _) => Profile::Mixed,
         };
@@ -206,6 +209,7 @@ impl Arguments {
             | ProfileName::Archive
             | ProfileName::Streams
             | ProfileName::Kafka
+            | ProfileName::Full
             | ProfileName::Transactions
             | ProfileName::Shovels => fault
                 .filter(|fault| matches!(fault.coverage, Coverage::OfMembership(_)))

@@ -45,6 +45,8 @@ pub enum Profile {
     Kafka,
     /// The same with transactional producers.
     Transactions,
+    /// Volumes are 80 % live, and members fall behind.
+    Full,
     /// One fault of the fault list, by its number.
     Fault(u8),
 }
@@ -162,6 +164,7 @@ impl Profile {
             Self::Transactions => crate::kafka::plan_with_transactions(seed, &mut rng),
             Self::Kafka => crate::kafka::plan(seed, &mut rng),
             Self::Streams => crate::streams::plan(seed, &mut rng),
+            Self::Full => crate::full_members::plan(seed, &mut rng),
             Self::Fault(number) => faults::plan(number, &mut rng),
         };
         if plan.min_in_sync > 1 {
@@ -190,6 +193,7 @@ impl Profile {
             Self::Kafka => "--profile kafka".to_owned(),
             Self::Transactions => "--profile transactions".to_owned(),
             Self::Streams => "--profile streams".to_owned(),
+            Self::Full => "--profile full".to_owned(),
             Self::Fault(number) => format!("--fault {number}"),
         }
     }

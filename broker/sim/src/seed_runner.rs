@@ -141,6 +141,7 @@ impl Campaign {
             Profile::Kafka => "sim PROFILE=kafka",
             Profile::Transactions => "sim PROFILE=transactions",
             Profile::Streams => "sim-streams",
+            Profile::Full => "sim-full",
             _ => "sim",
         };
         report(&outcome, name);

@@ -6,6 +6,7 @@ mod client_connections;
 mod cpu_model;
 mod cross_cluster_traffic;
 mod disk_writes_and_faults;
+mod full_volume_maintenance;
 mod invariant_checks;
 mod operator;
 mod peer_connections;
@@ -384,7 +385,7 @@ impl World {
         self.invariants.about_to_end(member, &self.processes);
         let Some(running) = self.processes[member].running.take() else { return };
         self.rot.repairs.add(&running.member.metrics());
-        if !self.processes[member].disk.is_limited() {
+        if !self.processes[member].is_disk_filled() {
             self.failing.remove(&member);
         }
         if self.running() * 2 <= MEMBERS {

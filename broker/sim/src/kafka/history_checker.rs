@@ -45,6 +45,8 @@ pub struct KafkaHistory {
     pub resumed: BTreeMap<Partition, u64>,
     /// Producers that have not finished.
     pub producers: usize,
+    /// What the client that fills the volumes has yet to write at full speed.
+    pub bytes_to_fill: u64,
     /// Each commit has a higher offset than all before it.
     last_commit: i64,
     /// When the commits were sent that are not acknowledged and may still take effect, by partition and offset.

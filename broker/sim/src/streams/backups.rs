@@ -38,7 +38,7 @@ struct PendingBackup {
 
 /// Takes one backup after the other.
 #[derive(Default)]
-pub(super) struct Backups {
+pub(crate) struct Backups {
     count: usize,
     asked: Option<PendingBackup>,
     /// The last one that has succeeded.
@@ -48,20 +48,27 @@ pub(super) struct Backups {
 impl Backups {
     /// Checks the backup that is complete, or asks for the next one.
     pub fn advance(&mut self, world: &mut World) -> Result<(), Violation> {
+        self.advance_with(world, |world, id, required| {
+            let backup = copy(world, id, required)?;
+            check(&backup, &world.shared_model.borrow().streams).map(|()| Some(backup))
+        })
+    }
+
+    /// As [`Self::advance`], with another check. It gets the backup's id, and returns the backup if that is to be kept.
+    pub fn advance_with(
+        &mut self,
+        world: &mut World,
+        check: fn(&World, &str, RequiredState) -> Result<Option<Backup>, Violation>,
+    ) -> Result<(), Violation> {
         let id = format!("b{}", self.count);
         let is_over = |asked: &mut PendingBackup| {
             world.admin_response(asked.request).is_some() || world.now_us > asked.at_us + ANSWERED_WITHIN_US
         };
         if let Some(PendingBackup { request, required, .. }) = self.asked.take_if(is_over) {
             if world.admin_response(request).is_some_and(Result::is_ok) {
-                let backup = copy(world, &id, required)?;
-                check(&backup, &world.shared_model.borrow().streams).map_err(|why| format!("backup {id}: {why}"))?;
-                self.last = Some(backup);
+                self.last = check(world, &id, required).map_err(|why| format!("backup {id}: {why}"))?;
             }
-            for process in &world.processes {
-                // If this fails, the hold stays until it expires.
-                let _ = process.disk.remove_hold(&id);
-            }
+            self.release(world);
             self.count += 1;
         } else if self.asked.is_none() {
             let required = world.shared_model.borrow().streams.required.clone();
@@ -71,6 +78,28 @@ impl Backups {
         }
         Ok(())
     }
+
+    /// Removes the holds of the present backup.
+    pub fn release(&self, world: &World) {
+        for process in &world.processes {
+            // If this fails, the hold stays until it expires.
+            let _ = process.disk.remove_hold(&format!("b{}", self.count));
+        }
+    }
+}
+
+/// Checks that each member has what the manifest says, unless a fault has hit its disk or an alarm has ended its hold.
+pub(crate) fn check_intact_disks(world: &World, id: &str, _: RequiredState) -> Result<Option<Backup>, Violation> {
+    for (_, process) in world.processes.iter().enumerate().filter(|(member, _)| !world.has_bad_disk(*member)) {
+        let Ok(hold) = process.disk.open_hold(id) else { continue };
+        let Ok(file) = read_file(&hold, MANIFEST) else { continue };
+        let manifest = Manifest::from_file(&file).map_err(Violation::of)?;
+        let member = manifest.members.iter().find(|member| member.name == process.name);
+        if let Some(problem) = member.and_then(|member| verify(&manifest, member, &hold).pop()) {
+            return Err(Violation::of(problem));
+        }
+    }
+    Ok(None)
 }
 
 /// Takes one backup while nothing fails.

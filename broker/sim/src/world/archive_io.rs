@@ -109,7 +109,7 @@ impl World {
     }
 
     /// Whether a disk has failed, or is damaged.
-    pub(super) fn has_bad_disk(&self, member: usize) -> bool {
+    pub(crate) fn has_bad_disk(&self, member: usize) -> bool {
         self.failing.contains(&member) || [self.damaged, self.rot.member].contains(&Some(member))
     }
 }

@@ -4,10 +4,11 @@ use holdfast_engine::{Input, Memory};
 use holdfast_journal::Op;
 use holdfast_replica::PeerStatus;
 
+use super::full_volume_maintenance::{GRANT_BYTES, GRANT_EVERY_US};
 use super::{Event, World};
 use crate::Violation;
 use crate::broker_process::Process;
-use crate::disk::{Damage, SimDisk};
+use crate::disk::Damage;
 use crate::fault_injection::TransferHit;
 use crate::mutants::Mutation;
 
@@ -47,7 +48,8 @@ impl World {
     pub fn fill_disk(&mut self, member: usize, for_us: u64) {
         let disk = &self.processes[member].disk;
         let left = self.disk_rng.range(0, MAX_LEFT_BYTES);
-        disk.set_capacity(Some(disk.used_bytes() + left));
+        let volume_bytes = self.processes[member].volume_bytes.unwrap_or(u64::MAX);
+        disk.set_capacity(Some(volume_bytes.min(disk.used_bytes() + left)));
         self.record(format!("m{member}'s disk has {left} bytes left"));
         self.failing.insert(member);
         self.schedule(self.now_us + for_us, Event::DiskFreed { member });
@@ -67,9 +69,9 @@ impl World {
 
     /// Ends a shortage of space on a member's disk.
     pub fn free_disk(&mut self, member: usize) {
-        if self.processes[member].disk.is_limited() {
+        if self.processes[member].is_disk_filled() {
             self.record(format!("m{member}'s disk has space"));
-            self.processes[member].disk.set_capacity(None);
+            self.processes[member].disk.set_capacity(self.processes[member].volume_bytes);
         }
     }
 
@@ -92,7 +94,7 @@ impl World {
     /// Replaces the disk of a stopped member by an empty one.
     pub fn wipe_disk(&mut self, member: usize) {
         self.record(format!("m{member}'s disk is a new one"));
-        self.processes[member].disk = SimDisk::default();
+        self.processes[member].replace_disk();
         self.rot.forget(member);
         self.damaged = Some(member);
         self.invariants.forget(member);
@@ -101,7 +103,7 @@ impl World {
     /// Handles a failed start from a damaged disk. After `new_disk_after` failures in a row, the member gets an empty
     /// disk, as if a person had replaced the volume.
     pub(super) fn refuses_its_disk(&mut self, member: usize) {
-        if self.damaged == Some(member) && !self.processes[member].disk.is_limited() {
+        if self.damaged == Some(member) && !self.processes[member].is_disk_filled() {
             self.refusals += 1;
             if Some(self.refusals) == self.new_disk_after {
                 self.refusals = 0;
@@ -114,6 +116,10 @@ impl World {
     pub fn cut_next_transfer(&mut self, percent: u8, hits: TransferHit, for_us: u64) {
         let percent = if hits == TransferHit::Receiver { 100 } else { percent };
         self.transfer_cut = Some(TransferCut { percent, hits, for_us });
+    }
+
+    pub fn disarm_transfer_cut(&mut self) {
+        self.transfer_cut = None;
     }
 
     /// Returns the receiver of a Raft snapshot from this member, and the percentage that was sent, if that is at least
@@ -185,6 +191,7 @@ impl World {
         }
         self.finish_write(member, self.skips_sync(member))?;
         self.carry_out_holds(member)?;
+        self.maintain_full_volume(member, 0)?;
         self.start_write(member);
         Ok(())
     }
@@ -210,7 +217,7 @@ impl World {
     }
 
     /// Handles a failed disk. Disks may fail only if a fault was planted, and the process must end then.
-    fn disk_failed(&mut self, member: usize, error: String) -> Result<(), Violation> {
+    pub(super) fn disk_failed(&mut self, member: usize, error: String) -> Result<(), Violation> {
         if self.failing.contains(&member) {
             return self.give(member, Input::WriteFailed { error });
         }
@@ -233,9 +240,11 @@ impl World {
             self.expire_holds(member, false);
             self.report_usage(member);
         }
+        self.maintain_full_volume(member, GRANT_BYTES)?;
+        let idle_us = if self.processes[member].volume_bytes.is_some() { GRANT_EVERY_US } else { IDLE_US };
         let Some(running) = &mut self.processes[member].running else { return Ok(()) };
         let kept_up = if running.writing.is_empty() { running.run_maintenance() } else { Ok(None) };
-        self.schedule(now + IDLE_US, Event::IdleJournal { member, life });
+        self.schedule(now + idle_us, Event::IdleJournal { member, life });
         match kept_up {
             Ok(maintenance) => {
                 maintenance.map_or(Ok(()), |maintenance| self.give(member, Input::Maintenance(maintenance)))

@@ -102,8 +102,7 @@ impl World {
         // It is only a cache.
         let _ = running.checksum_cache.save(&process.disk);
         if let Err(why) = &part
-            && !self.failing.contains(&member)
-            && self.damaged != Some(member)
+            && !self.has_bad_disk(member)
             && hold.list().is_ok_and(|names| !names.is_empty())
         {
             return Err(Violation(format!("m{member}'s hold cannot be read: {why}")));

@@ -35,6 +35,11 @@ fn links_between_two_clusters_lose_and_repeat_nothing() {
 }
 
 #[test]
+fn a_member_with_a_full_volume_catches_up_and_health_says_when() {
+    passes(Profile::Full, 3);
+}
+
+#[test]
 fn stomp_and_mqtt_clients_lose_nothing_that_was_acknowledged() {
     for seed in 1..=2 {
         passes(Profile::Dialects, seed);

@@ -4,6 +4,7 @@
 //!
 //! `producer` has the producer, `consumer` the reader, `fetch_after_delete_records` the client that deletes records, and `consumer_groups` the
 //! members of both kinds of consumer group. `transactional_producer` writes in transactions, and `read_committed` reads them.
+//! `volume_filler` keeps the volumes full.
 
 mod consumer;
 mod consumer_groups;
@@ -11,6 +12,7 @@ mod fetch_after_delete_records;
 mod producer;
 pub(super) mod read_committed;
 mod transactional_producer;
+mod volume_filler;
 
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
@@ -49,6 +51,8 @@ pub enum KafkaRole {
     Abandoner,
     /// Reads committed records, and judges all transactions at the end.
     Auditor,
+    /// Keeps the volumes full.
+    Filler { partitions: i32 },
 }
 
 pub(crate) fn anonymous(peer: String, protocol: Protocol) -> Box<ListenerClient> {
@@ -77,6 +81,11 @@ macro_rules! call {
     };
 }
 use call;
+
+fn new_topic(name: &str, partitions: i32, configs: &[(&str, &str)]) -> NewTopic {
+    let configs = configs.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect();
+    NewTopic { name: name.into(), partitions, replicas: -1, configs, ..NewTopic::default() }
+}
 
 fn only<P>(topic: &str, partition: P) -> Vec<OfTopic<P>> {
     vec![OfTopic { name: topic.into(), partitions: vec![partition] }]
@@ -117,6 +126,7 @@ impl Client {
             KafkaRole::Transactor => transactional_producer::transact(&self).await,
             KafkaRole::Abandoner => transactional_producer::abandon(&self).await,
             KafkaRole::Auditor => read_committed::audit(&self).await,
+            KafkaRole::Filler { partitions } => volume_filler::fill(&self, partitions).await,
             KafkaRole::Member => consumer_groups::own_partitions(&self).await,
         }
     }
@@ -173,10 +183,6 @@ impl Client {
     }
 
     async fn create_topics(&self) -> Result<(), Stop> {
-        let topic = |name: &str, partitions, configs: &[(&str, &str)]| {
-            let configs = configs.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect();
-            NewTopic { name: name.into(), partitions, replicas: -1, configs, ..NewTopic::default() }
-        };
         let retention = DELETE_RETENTION_MS.to_string();
         let compacted = [
             ("cleanup.policy", "compact"),
@@ -185,10 +191,14 @@ impl Client {
             ("delete.retention.ms", retention.as_str()),
         ];
         let topics = vec![
-            topic(LOG, 2, &[("retention.ms", "-1")]),
-            topic(TABLE, 1, &compacted),
-            topic(fetch_after_delete_records::TOPIC, 1, &[("retention.ms", "-1")]),
+            new_topic(LOG, 2, &[("retention.ms", "-1")]),
+            new_topic(TABLE, 1, &compacted),
+            new_topic(fetch_after_delete_records::TOPIC, 1, &[("retention.ms", "-1")]),
         ];
+        self.create(topics).await
+    }
+
+    async fn create(&self, topics: Vec<NewTopic>) -> Result<(), Stop> {
         let request = CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false };
         let codes = call!(self, CreateTopics, request).topics.into_iter().map(|topic| topic.code);
         codes.filter(|code| *code != Code::TOPIC_ALREADY_EXISTS).try_for_each(|code| check(code, "CreateTopics"))
