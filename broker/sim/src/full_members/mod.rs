@@ -95,10 +95,12 @@ fn shrink_volumes(world: &mut World) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Has this percentage of the live data written at full speed.
+/// Has this percentage of the live data written at full speed. Short alarms may slow that down, but must not stop it.
 fn write(world: &mut World, percent: u64) -> Result<(), Violation> {
     world.shared_model.borrow_mut().kafka.bytes_to_fill = LIVE_BYTES * percent / 100;
-    until(world, "the records are acknowledged", |world| world.shared_model.borrow().kafka.bytes_to_fill == 0)
+    (0..percent).step_by(10).map(|done| LIVE_BYTES * percent.saturating_sub(done + 10) / 100).try_for_each(|left| {
+        until(world, "the records are acknowledged", |world| world.shared_model.borrow().kafka.bytes_to_fill <= left)
+    })
 }
 
 /// Keeps the profile honest.
