@@ -91,8 +91,11 @@ class SmallVolumes:
         request = ("POST", "bootstrap", bootstrap) if is_new else ("PUT", "members", {"members": members})
         until("the members to be accepted", lambda: self.admin(*request)[0] == 200)
         until("all to be ready", lambda: [it["ready"] for it in self.health()["members"]] == [True] * count)
-        first = self.addresses[0]
-        return Broker("volumes", [int(first["amqp"].split(":")[1])], [first["management"]], self.folder / "log")
+        return self.broker(0)
+
+    def broker(self, at: int) -> Broker:
+        addresses = self.addresses[at]
+        return Broker("volumes", [int(addresses["amqp"].split(":")[1])], [addresses["management"]], self.folder / "log")
 
     def used_mib(self) -> list[int]:
         return [shutil.disk_usage(f"/proc/{pid}/root{self.folder}/m{at}").used >> 20 for at, pid in enumerate(self.pids)]

@@ -52,6 +52,23 @@ class FullMembers(unittest.TestCase):
         write(10)
         until("no alarm", lambda: not members.full_members())
 
+    def test_a_member_is_quorum_critical_while_another_catches_up(self) -> None:
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        members = SmallVolumes(RUN.program, folder, VOLUME_MIB, self.enterContext(contextlib.ExitStack()))
+        members.more_settings = {"limits": {"journalSegmentMib": 4, "copyMibPerSecond": 1}}
+        members.grow_to(3).declare("/", "q", {"x-queue-type": "quorum"})
+        brokers = [members.broker(at) for at in range(3)]
+
+        def statuses() -> list[int]:
+            return [it.ask("GET", "health", "checks", "node-is-quorum-critical")[0] for it in brokers[:2]]
+
+        until("no member to be critical", lambda: statuses() == [200, 200])
+        members.kill(2)
+        brokers[0].publish("/", "q", [BODY] * 600)
+        members.run(2)
+        until("m2 to be heard", lambda: all(it["live"] for at in range(2) for it in members.health(at)["members"]))
+        self.assertEqual(statuses(), [503, 503])
+
     def test_one_stream_is_replaced_as_a_whole(self) -> None:
         self.catch_up(streams=1, live_percent=60, replaced_percent=110)
 

@@ -122,10 +122,18 @@ fn needs<'a>(member: &str, voters: impl Iterator<Item = &'a str>, live: &BTreeSe
     voters.len() > 1 && voters.contains(&member) && others <= voters.len() / 2
 }
 
+/// The members that answer, and on which no leader sees a voter lag. Only a group's leader knows that.
+async fn caught_up_members(management: &Management) -> Result<BTreeSet<String>, Refusal> {
+    let (report, live) = (management.members_report().await?, management.reachable_members().await?);
+    let leaders = report.members.into_iter().filter(|member| live.contains(&member.name));
+    let behind: BTreeSet<String> = leaders.flat_map(|leader| leader.stats.behind).map(|(name, _)| name).collect();
+    Ok(&live - &behind)
+}
+
 /// Finds queues that would lose their majority without this member. The metadata count, too: without them, nobody can
 /// log in or declare anything.
 async fn is_quorum_critical(State(management): Shared, _: Caller) -> ApiResult {
-    let (member, live) = (management.member.as_str(), management.reachable_members().await?);
+    let (member, live) = (management.member.as_str(), caught_up_members(&management).await?);
     let mut critical = Vec::new();
     // The first group is that of the metadata.
     let groups = management.ask(request_reply_pairs::Groups { limit: 1 }).await?;
