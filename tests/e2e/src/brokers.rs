@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
@@ -84,7 +85,11 @@ impl Brokers {
         let this = self.clone();
         Arc::new(move || {
             let this = this.clone();
-            Box::pin(async move { this.uris().await.unwrap_or_default() })
+            Box::pin(async move {
+                // A producer sends nothing while it waits for the API server.
+                let answer = tokio::time::timeout(Duration::from_secs(10), this.uris()).await;
+                answer.ok().and_then(Result::ok).unwrap_or_default()
+            })
         })
     }
 
