@@ -4,12 +4,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from pika import frame, spec
 
 import servers
 from judge import FOLLOWED, LIKE_NEWER, Judge, recorded
 from session import Session
 from transcripts import Cleaner, declared, load_cases
-from wire import typed_fields
+from wire import PATIENCE, typed_fields
 
 with typed_fields():
     CASES = load_cases([], transient=False)
@@ -45,6 +46,15 @@ def test_as_in_rabbitmq(case: str, cluster: servers.Server, cleaner: Cleaner, ju
     judge.transcripts["holdfast"], judge.wrong = {case: lines}, 0
     judge.judge(case, everything=False)
     assert not judge.wrong, "the output shows the difference"
+
+
+def test_the_socket_stays_open_after_close_ok(cluster: servers.Server) -> None:
+    with servers.logged_in(cluster.ports()[0], PATIENCE) as client:
+        client.sendall(frame.Method(0, spec.Connection.Close(200, "", 0, 0)).marshal())
+        assert client.recv(100) == frame.Method(0, spec.Connection.CloseOk()).marshal()
+        client.settimeout(0.3)
+        with pytest.raises(TimeoutError):
+            client.recv(1)
 
 
 def test_each_listed_difference_names_a_case(judge: Judge) -> None:

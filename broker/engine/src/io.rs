@@ -153,6 +153,8 @@ pub enum Output {
     /// Close the connection once everything sent before is written, or after a short linger. Then report
     /// [`Input::ClientClosed`], unless the client closed first.
     ClientClose { conn: ConnId },
+    /// Precedes a `ClientClose` after which the client is to close the socket. Wait for that, for a limited time.
+    ClientLinger { conn: ConnId },
     /// Stop reading from a client, or continue. The member pauses clients that publish faster than the cluster accepts
     /// messages.
     ClientPause { conn: ConnId, paused: bool },

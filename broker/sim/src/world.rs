@@ -603,7 +603,10 @@ impl World {
             Output::Remote(_) => self.leaving.push((member, Outbound::Output(Box::new(output)))),
             Output::ClientSend { conn, bytes } => self.send_to_client(member, conn, Some(bytes)),
             Output::ClientClose { conn } => self.send_to_client(member, conn, None),
-            Output::ClientPause { .. } | Output::ClientPositions { .. } | Output::ClientReset { .. } => {}
+            Output::ClientPause { .. }
+            | Output::ClientPositions { .. }
+            | Output::ClientReset { .. }
+            | Output::ClientLinger { .. } => {}
             Output::Dial { address } => {
                 let life = self.processes[member].life;
                 if let Some(running) = &mut self.processes[member].running {

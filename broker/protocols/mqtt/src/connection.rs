@@ -352,7 +352,13 @@ impl ProtocolAdapter for Mqtt {
     }
 
     fn needs(&self) -> Needs {
-        Needs { encoded_strings: true, positions: true, prompt_confirms: true, ..Needs::default() }
+        Needs {
+            encoded_strings: true,
+            positions: true,
+            prompt_confirms: true,
+            broker_closes_socket: true,
+            ..Needs::default()
+        }
     }
 
     /// `PINGRESP`.

@@ -213,6 +213,12 @@ impl Connection {
         self.phase == Phase::Closed
     }
 
+    /// Whether the client's close was answered, and the socket must stay open until the client closes it. Libraries
+    /// such as amqp091-go report an error if the socket ends before they have handled the answer.
+    pub fn client_closes_socket(&self) -> bool {
+        self.shared.client.closes_socket
+    }
+
     /// True from `connection.open-ok` until the connection begins to close.
     pub fn is_open(&self) -> bool {
         self.phase == Phase::Open
@@ -305,6 +311,9 @@ impl Connection {
             self.flush_confirms();
             self.shared.out.method(0, &Method::ConnectionCloseOk {});
             self.phase = Phase::Closed;
+            // With WebSocket, the server closes first (RFC 6455 §7.1.1).
+            let is_websocket = self.driver.as_deref().is_some_and(Driver::is_websocket);
+            self.shared.client.closes_socket = !self.needs().broker_closes_socket && !is_websocket;
         }
     }
 

@@ -64,6 +64,8 @@ pub(crate) struct Client {
     pub is_untrusted_page: bool,
     /// See [`crate::Connection::has_bad_sasl`].
     pub has_bad_sasl: bool,
+    /// See [`crate::Connection::client_closes_socket`].
+    pub closes_socket: bool,
     pub device: Option<Box<crate::adapter::MqttLogin>>,
     /// See [`crate::Connection::subscription_qos`].
     pub subscription_qos: Option<u8>,

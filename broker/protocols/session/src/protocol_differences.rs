@@ -22,4 +22,6 @@ pub struct Needs {
     /// Confirms do not wait for the transient queues of other members. Those of a dead member stay bound for seconds,
     /// which would hold up a protocol whose acknowledgements leave in order.
     pub prompt_confirms: bool,
+    /// After a clean close, the broker closes the socket. Otherwise it leaves that to the client.
+    pub broker_closes_socket: bool,
 }

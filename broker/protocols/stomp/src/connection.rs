@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use bytes::BytesMut;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
-use holdfast_session::Refusal;
 use holdfast_session::adapter::amqp1_links::LinkEvent;
 use holdfast_session::adapter::{Event, Login, ProtocolAdapter, Publisher, Session, Step};
+use holdfast_session::{Needs, Refusal};
 
 use crate::frame::{Frame, Parser, Version, invalid};
 use crate::headers::short;
@@ -307,6 +307,10 @@ impl ProtocolAdapter for Stomp {
     /// A commit must still settle, and a postponed `SEND` be published, if the client hangs up without waiting.
     fn has_pending_writes(&self) -> bool {
         self.continuation.is_some()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { broker_closes_socket: true, ..Needs::default() }
     }
 
     fn assembling_bytes(&self) -> usize {

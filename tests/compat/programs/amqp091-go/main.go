@@ -105,11 +105,30 @@ func answers(connection *amqp.Connection, replies func(*amqp.Channel) (string, e
 	}
 }
 
+// A socket that ends right after close-ok races with the library's own shutdown, which then reports error 501.
+func cleanCloses(context.Context) error {
+	for count := 0; count < 200; count++ {
+		connection, err := amqp.Dial(os.Getenv("AMQP_URL"))
+		if err != nil {
+			return err
+		}
+		closed := connection.NotifyClose(make(chan *amqp.Error, 1))
+		if err := connection.Close(); err != nil {
+			return err
+		}
+		if err := <-closed; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func main() {
 	connection, err := amqp.Dial(os.Getenv("AMQP_URL"))
 	if err != nil {
 		panic(err)
 	}
+	check("clean closes", cleanCloses)
 	check("work queue", workQueue(connection))
 	check("answers through a queue", answers(connection, func(channel *amqp.Channel) (string, error) {
 		queue, err := channel.QueueDeclare("", false, false, true, false, nil)

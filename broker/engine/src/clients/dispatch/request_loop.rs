@@ -107,6 +107,9 @@ impl Clients {
             }
         } else if client.session.is_closed() && !client.close_sent {
             client.close_sent = true;
+            if client.session.client_closes_socket() {
+                route_output(conn, Output::ClientLinger { conn }, &mut self.connections.inner_outputs, cx);
+            }
             route_output(conn, Output::ClientClose { conn }, &mut self.connections.inner_outputs, cx);
             self.end_session(conn, cluster, cx);
         }

@@ -445,7 +445,7 @@ impl Cluster {
                 self.closed.insert((at, conn), ());
                 self.inputs.push_back((at, Input::ClientClosed { conn }));
             }
-            Output::ClientPositions { .. } | Output::ClientReset { .. } => {}
+            Output::ClientPositions { .. } | Output::ClientReset { .. } | Output::ClientLinger { .. } => {}
             Output::ClientPause { conn, paused } => {
                 if paused {
                     self.paused.insert((at, conn));

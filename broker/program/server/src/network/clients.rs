@@ -45,7 +45,7 @@ const COMING_AND_GOING: usize = 32;
 /// client can read them.
 const LINGER: Duration = Duration::from_secs(2);
 /// After the core has closed a connection, the client still has to get the last bytes. A client that takes none of them
-/// for this long is dropped.
+/// for this long is dropped. So is one that does not close its socket for this long after a clean close.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a new connection waits for the end of the one that it replaces.
@@ -290,6 +290,7 @@ impl Clients {
         let (paused, pause) = watch::channel(false);
         let replaced = pending_login.as_ref().map(|pending_login| pending_login.replaced.clone()).unwrap_or_default();
         let handle = ClientHandle { out, paused, pending_login, reset: replaced.clone() };
+        let is_inside = matches!(port, Port::Inside { .. });
         let arrival = Arrival::Client { conn, peer: from.to_string(), port, socket: socket.map(Box::new), handle };
         if self.come_or_go(arrival).await.is_err() {
             return;
@@ -313,12 +314,20 @@ impl Clients {
             () = replaced.cancelled() => Err(io::Error::other("others need its room")),
         };
         let orderly = matches!(ended, Ok(ClosedBy::Core));
+        let lingering = orderly.then(|| self.pending_logins.linger(conn.0));
         let _ = self.come_or_go(Arrival::Input(Input::ClientClosed { conn })).await;
+        let client_closes_first = queue.peer_closes_first() && !is_inside;
         drop(queue);
-        if orderly && matches!(timeout(self.timeout, writer.shutdown()).await, Ok(Ok(()))) {
-            // Reads and ignores what the client still sends. Otherwise closing the socket would reset it, and the
-            // client could lose the last frames.
-            let _ = timeout(LINGER, tokio::io::copy(&mut reader, &mut tokio::io::sink())).await;
+        if let Some(lingering) = lingering {
+            let closing = async {
+                if client_closes_first {
+                    discard_input(&mut reader, self.timeout).await;
+                }
+                if matches!(timeout(self.timeout, writer.shutdown()).await, Ok(Ok(()))) {
+                    discard_input(&mut reader, LINGER).await;
+                }
+            };
+            lingering.replaced.run_until_cancelled(closing).await;
         }
         if let Err(error) = ended {
             tracing::debug!(client = %from, %error, "the connection broke");
@@ -421,6 +430,12 @@ enum ClosedBy {
     Core,
     /// The client closed it.
     Client,
+}
+
+/// Reads and ignores what the client still sends, until it closes its end or the time is up. Unread input would make
+/// closing the socket reset it, and the client could lose the last frames.
+async fn discard_input(reader: &mut (impl AsyncRead + Unpin), within: Duration) {
+    let _ = timeout(within, tokio::io::copy(reader, &mut tokio::io::sink())).await;
 }
 
 fn gone(_: CoreGone) -> io::Error {
@@ -581,6 +596,48 @@ mod tests {
             purpose: holdfast_engine::Purpose::Request,
         };
         assert!(clients.connect_in_process(client).is_some(), "the management API gets a session, too");
+    }
+
+    /// The core responds to a client's close. Returns once the core has forgotten the connection.
+    async fn close_cleanly(client: &mut (impl AsyncRead + Unpin), handle: ClientHandle, lanes: &mut Lanes) {
+        handle.out.write(vec![Bytes::from_static(b"close-ok")]);
+        handle.out.let_peer_close_first();
+        handle.out.close();
+        until_closed(lanes).await;
+        client.read_exact(&mut [0; 8]).await.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_a_clean_close_the_socket_waits_for_the_client_but_not_for_ever() {
+        for client_closes in [true, false] {
+            let (inbox, mut lanes) = Inbox::new();
+            let (mut client, handle) = piped(Clients::new(inbox, NodeMetrics::new(), 10), &mut lanes).await;
+            close_cleanly(&mut client, handle, &mut lanes).await;
+            assert!(timeout(super::TIMEOUT / 2, client.read(&mut [0])).await.is_err(), "it is still open");
+            if client_closes {
+                client.shutdown().await.unwrap();
+            }
+            let within = if client_closes { Duration::from_millis(1) } else { super::TIMEOUT };
+            assert_eq!(timeout(within, client.read(&mut [0])).await.expect("an end in time").unwrap(), 0);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_lingering_socket_gives_way_before_any_other() {
+        let (inbox, mut lanes) = Inbox::new();
+        let listener = crate::network::listen::listen("127.0.0.1:0".parse().unwrap(), "amqp").unwrap();
+        let address = listener.local_addr().unwrap();
+        let clients = Clients { timeout: 10 * TIMEOUT, ..Clients::new(inbox, NodeMetrics::new(), 2) };
+        tokio::spawn(clients.serve(listener, None));
+        let _older = TcpStream::connect(address).await.unwrap();
+        let Arrival::Client { handle: older, .. } = next(&mut lanes).await else { panic!("a new client") };
+        let mut closed = TcpStream::connect(address).await.unwrap();
+        let Arrival::Client { handle, .. } = next(&mut lanes).await else { panic!("a new client") };
+        close_cleanly(&mut closed, handle, &mut lanes).await;
+        let _new = TcpStream::connect(address).await.unwrap();
+        assert!(matches!(next(&mut lanes).await, Arrival::Client { .. }));
+        assert_eq!(timeout(TIMEOUT, closed.read(&mut [0])).await.expect("an end in time").unwrap(), 0);
+        assert!(!older.reset.is_cancelled());
     }
 
     #[tokio::test]

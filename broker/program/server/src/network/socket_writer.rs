@@ -32,6 +32,8 @@ pub enum ToSocket {
     Write(Vec<Bytes>),
     /// Write a frame for each of these payloads.
     Frames(Vec<Pieces>),
+    /// After `Close`, the peer gets time to close its end first.
+    PeerClosesFirst,
     /// Close the socket once everything before is written.
     Close,
 }
@@ -89,7 +91,7 @@ pub fn queue() -> (Sender, Writer) {
     let level = Arc::new(WriteBacklog::default());
     (
         Sender { queue: sender, level: level.clone() },
-        Writer { queue: receiver, level, pending: VecDeque::new(), closing: false },
+        Writer { queue: receiver, level, pending: VecDeque::new(), closing: false, peer_closes_first: false },
     )
 }
 
@@ -133,6 +135,11 @@ impl Sender {
         }
     }
 
+    /// Call it before [`Sender::close`].
+    pub fn let_peer_close_first(&self) {
+        let _ = self.queue.send(ToSocket::PeerClosesFirst);
+    }
+
     /// Closes the socket once everything before is written.
     pub fn close(&self) {
         let _ = self.queue.send(ToSocket::Close);
@@ -155,11 +162,17 @@ pub struct Writer {
     level: Arc<WriteBacklog>,
     pending: VecDeque<Bytes>,
     closing: bool,
+    peer_closes_first: bool,
 }
 
 impl Writer {
     pub fn level(&self) -> Arc<WriteBacklog> {
         self.level.clone()
+    }
+
+    /// Whether the core has called [`Sender::let_peer_close_first`].
+    pub fn peer_closes_first(&self) -> bool {
+        self.peer_closes_first
     }
 
     /// Lets the core write to `socket`, too. The task that calls this must be the one that writes to the result.
@@ -203,6 +216,7 @@ impl Writer {
         match item {
             ToSocket::Write(pieces) => self.pending.extend(pieces.into_iter().filter(has_bytes)),
             ToSocket::Frames(payloads) => self.pending.extend(payloads.into_iter().flat_map(framed).filter(has_bytes)),
+            ToSocket::PeerClosesFirst => self.peer_closes_first = true,
             ToSocket::Close => self.closing = true,
         }
     }

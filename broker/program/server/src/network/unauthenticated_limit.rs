@@ -59,23 +59,39 @@ impl UnauthenticatedConnections {
 }
 
 /// The AMQP connections that have not logged in. They share their limit with those that have, and are asked to end,
-/// since the core must be told.
+/// since the core must be told. Sockets that linger after their connections are here too, and are replaced first.
 #[derive(Clone, Default)]
-pub struct PendingLogins(Arc<Mutex<BTreeMap<u64, CancellationToken>>>);
+pub struct PendingLogins(Arc<Mutex<BTreeMap<Place, CancellationToken>>>);
+
+/// In the order in which connections are replaced.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    Lingering(u64),
+    LoggingIn(u64),
+}
 
 /// A connection's place in the [`PendingLogins`]. It leaves when this is dropped.
 pub struct PendingLoginSlot {
     pending_logins: PendingLogins,
-    number: u64,
+    place: Place,
     pub replaced: CancellationToken,
 }
 
 impl PendingLogins {
     /// `number` must grow with each call.
     pub fn enter(&self, number: u64) -> PendingLoginSlot {
+        self.occupy(Place::LoggingIn(number))
+    }
+
+    /// For a socket that stays open after its connection has ended. `number` must be unique.
+    pub fn linger(&self, number: u64) -> PendingLoginSlot {
+        self.occupy(Place::Lingering(number))
+    }
+
+    fn occupy(&self, place: Place) -> PendingLoginSlot {
         let replaced = CancellationToken::new();
-        self.waiting().insert(number, replaced.clone());
-        PendingLoginSlot { pending_logins: self.clone(), number, replaced }
+        self.waiting().insert(place, replaced.clone());
+        PendingLoginSlot { pending_logins: self.clone(), place, replaced }
     }
 
     /// Waits a moment if pending logins fill their share of `memory_bytes`, and then replaces the oldest if nobody has left.
@@ -94,14 +110,14 @@ impl PendingLogins {
         self.waiting().pop_first().map(|(_, replaced)| replaced.cancel()).is_some()
     }
 
-    fn waiting(&self) -> MutexGuard<'_, BTreeMap<u64, CancellationToken>> {
+    fn waiting(&self) -> MutexGuard<'_, BTreeMap<Place, CancellationToken>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for PendingLoginSlot {
     fn drop(&mut self) {
-        self.pending_logins.waiting().remove(&self.number);
+        self.pending_logins.waiting().remove(&self.place);
     }
 }
 

@@ -305,6 +305,11 @@ impl Core {
                     client.handle.out.close();
                 }
             }
+            Output::ClientLinger { conn } => {
+                if let Some(client) = self.clients.get(&conn) {
+                    client.handle.out.let_peer_close_first();
+                }
+            }
             Output::ClientReset { conn } => {
                 if let Some(client) = self.clients.get(&conn) {
                     client.handle.reset.cancel();

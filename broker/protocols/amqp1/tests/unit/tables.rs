@@ -403,3 +403,10 @@ fn frames_that_break_the_protocol_close_the_connection() {
         after([receiver(QUEUE)]).play([(act, "lost", &format!("Close {error}"))]);
     }
 }
+
+#[test]
+fn after_a_clean_close_the_client_closes_the_socket() {
+    let mut engine = after([]);
+    engine.play([(frame(Kind::Close, &[]), "close", "Close")]);
+    assert!(engine.connection.client_closes_socket());
+}

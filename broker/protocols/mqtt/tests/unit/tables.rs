@@ -317,11 +317,13 @@ fn the_clients_limits_hold() {
 #[test]
 fn disconnect_decides_the_will_and_waits_for_publishes() {
     for (sent, requests) in [("DISCONNECT", "release"), ("DISCONNECT 04 00", "release will")] {
-        connected(V5).play([
+        let mut engine = connected(V5);
+        engine.play([
             (packet("PUBLISH0 't' 00"), "publish amq.topic:t", ""),
             (packet(sent), requests, ""),
             (Confirm(0), "close", ""),
         ]);
+        assert!(!engine.connection.client_closes_socket(), "clients wait for the end of the socket");
     }
 }
 

@@ -28,6 +28,10 @@ impl Driver {
         if self.waits { self.input.len() } else { 0 }
     }
 
+    pub fn is_websocket(&self) -> bool {
+        self.listener.is_websocket
+    }
+
     pub fn is_congested(&self) -> bool {
         self.unread_bytes() >= MAX_UNREAD_BYTES
     }

@@ -27,7 +27,7 @@ fn connection_close_ok_waits_for_calls_and_publishes() {
     script.connection.reply_connection_closed();
     let seen = script.methods();
     assert!(matches!(seen[..], [(1, Method::QueueDeclareOk { .. }), (0, Method::ConnectionCloseOk {})]), "{seen:?}");
-    assert!(script.connection.is_closed());
+    assert!(script.connection.is_closed() && script.connection.client_closes_socket());
 }
 
 #[test]
