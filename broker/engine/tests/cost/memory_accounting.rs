@@ -30,7 +30,10 @@ struct State {
 fn states_of(kind: MemoryKind) -> Vec<State> {
     let state = |name, count, make| State { name, count, make };
     match kind {
-        MemoryKind::Connections => vec![state("connections", 100, connections as fn(&mut Cluster, usize))],
+        MemoryKind::Connections => vec![
+            state("connections", 100, connections as fn(&mut Cluster, usize)),
+            state("filters of a connected MQTT client", 2_000, filters),
+        ],
         MemoryKind::Input => vec![state("an open transaction", 2_000, open_transaction)],
         // The socket's task has these bytes. `make test-limits` measures them in a process.
         MemoryKind::Output => Vec::new(),
@@ -285,6 +288,14 @@ fn sessions(cluster: &mut Cluster, count: usize, packets: &[u8]) {
         }
         client.drop_connection(cluster);
     }
+}
+
+/// The bindings of a persistent session are not charged to its connection, but the connection's own copies are.
+fn filters(cluster: &mut Cluster, count: usize) {
+    let mut client = connect(cluster, 0, Protocol::Mqtt);
+    client.send_bytes(cluster, Bytes::from_static(b"\x10\x0d\0\x04MQTT\x04\0\0\0\0\x01c"));
+    let packets = (0..count).flat_map(|number| [b"\x82\x0a\0\x01\0\x05", format!("{number:05}\0").as_bytes()].concat());
+    client.send_bytes(cluster, Vec::from_iter(packets).into());
 }
 
 fn retained(cluster: &mut Cluster, count: usize) {

@@ -52,6 +52,7 @@ mod min_in_sync_replicas;
 mod module_layering;
 mod monitoring;
 mod mqtt_limits;
+mod mqtt_many_subscriptions;
 mod mqtt_qos2;
 mod mqtt_takeovers;
 mod named_consumers;

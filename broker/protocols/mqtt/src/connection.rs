@@ -14,6 +14,7 @@ use holdfast_session::{Needs, Refusal};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::Packet;
 
+use crate::bulk_subscriptions::Lanes;
 use crate::codec::Codec;
 use crate::connect_disconnect::Negotiated;
 use crate::delivery::Deliveries;
@@ -67,6 +68,10 @@ pub(crate) enum Stage {
 pub(crate) enum Task {
     /// Sends a method on this channel.
     Call(u16, Method),
+    /// The same, but the next task does not wait for it.
+    Send(u16, Method),
+    /// The next task waits for the calls of this channel.
+    Await(u16),
     Ask(MqttCall),
     ConsumeOwnQueue,
     /// Sends `CONNACK`.
@@ -79,6 +84,8 @@ pub(crate) enum Task {
     Join(String),
     /// The last task of a filter: its bindings exist.
     Subscribed(RequestedFilter, Subscription),
+    /// The same for a filter that was bound in this lane, unless that was refused.
+    Bound(u16, RequestedFilter, Subscription),
     SubAck(NonZeroU16),
     Respond(Packet),
     /// The first one with QoS 2 waits for the session's queue.
@@ -109,6 +116,7 @@ pub struct Mqtt {
     pub(crate) has_queue: bool,
     pub(crate) publishes: Publishes,
     pub(crate) subscriptions: Subscriptions,
+    pub(crate) lanes: Lanes,
     pub(crate) deliveries: Deliveries,
     pub(crate) barrier: Barrier,
     pub(crate) sys: Sys,
@@ -180,12 +188,15 @@ impl Mqtt {
     fn perform(&mut self, task: Task, session: &mut Session) -> Result<(), MqttError> {
         match task {
             Task::Call(channel, method) => session.send(*self.awaited.insert(channel), method),
+            Task::Send(channel, method) => session.send(channel, method),
+            Task::Await(channel) => self.awaited = Some(channel),
             Task::Ask(call) => session.call_mqtt(*self.awaited.insert(CONTROL_CHANNEL), call),
             Task::ConsumeOwnQueue => self.consume_own_queue(session),
             Task::Accept { is_resumed } => self.accept(is_resumed, session),
             Task::Subscribe(requested) => self.subscribe(requested, session),
             Task::Join(filter) => self.join(filter, session)?,
             Task::Subscribed(requested, subscription) => self.subscribed(requested, subscription),
+            Task::Bound(lane, requested, subscription) => self.bound(lane, requested, subscription),
             Task::SubAck(id) => self.end_subscribing(id, session),
             Task::Respond(packet) => self.respond(packet, session),
             Task::Publish(publish) => self.publish(*publish, session)?,
@@ -236,7 +247,7 @@ impl Mqtt {
         Ok(Step::Again)
     }
 
-    fn replied(&mut self, reply: MqttReply, session: &mut Session) {
+    fn replied(&mut self, channel: u16, reply: MqttReply, session: &mut Session) {
         match reply {
             MqttReply::Claimed { is_resumed, queue, bindings } => {
                 self.queue = queue;
@@ -254,7 +265,9 @@ impl Mqtt {
                 self.barrier.batch_stored(session);
                 self.publishes.exchanges.batch_stored(&self.barrier);
             }
-            MqttReply::Retained { messages, more_after } => self.deliveries.retained_found(messages, more_after),
+            MqttReply::Retained { messages, more_after } => {
+                self.deliveries.retained_found(channel, messages, more_after)
+            }
             MqttReply::Kept(results) => self.publishes.queue.retained(results),
             MqttReply::SysValues(facts) => self.send_sys_values(facts, session),
             MqttReply::Done => {}
@@ -294,7 +307,7 @@ impl ProtocolAdapter for Mqtt {
                 self.deliveries.arrived(channel, tag, redelivered, position, message)
             }
             Event::Heartbeat => self.sys.interval_passed(),
-            Event::Mqtt(reply) => self.replied(reply, session),
+            Event::Mqtt { channel, reply } => self.replied(channel, reply, session),
             // A server cannot end one subscription, so the client must reconnect to learn what is left of its session.
             Event::Cancelled { .. } if self.stage != Stage::Leaving => {
                 let text = "the session was taken over, or the queue of a subscription is gone";
@@ -341,6 +354,10 @@ impl ProtocolAdapter for Mqtt {
 
     fn restrains_publishers(&self) -> bool {
         self.blocked.as_ref().is_some_and(Blocked::wants_input)
+    }
+
+    fn lasting_bytes(&self) -> usize {
+        self.subscriptions.bytes()
     }
 
     fn parked_bytes(&self) -> usize {

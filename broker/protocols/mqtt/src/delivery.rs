@@ -11,15 +11,18 @@ use std::num::NonZeroU16;
 
 use holdfast_amqp_codec::{Method, ShortStr};
 use holdfast_session::adapter::{Message, Session};
-use holdfast_session::mqtt_engine_calls::{MqttCall, PacketId, Storage};
+use holdfast_session::mqtt_engine_calls::{PacketId, Storage};
 use holdfast_session::{Outcome, QueuePosition};
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, QoS};
 
-use crate::connection::{Mqtt, QUEUE_CHANNEL, RETAINED_CHANNEL, Stage};
+use crate::bulk_subscriptions::Lanes;
+use crate::connection::{Mqtt, QUEUE_CHANNEL, Stage};
 use crate::durability_barrier::Traffic;
+use crate::filter_search::matching;
 use crate::message_conversion::{Stored, from_message};
+use crate::retained_searches::RetainedSearches;
 use crate::subscriptions::Options;
-use crate::topics_to_routing_keys::{matches, pattern_of, shared};
+use crate::topics_to_routing_keys::{matches, shared};
 
 /// The most unacknowledged deliveries, whatever the client's Receive Maximum is.
 pub(crate) const MAX_IN_FLIGHT: u16 = 128;
@@ -57,22 +60,11 @@ struct InFlightDelivery {
     source: Option<Source>,
 }
 
-/// The reading of one filter's retained messages.
-#[derive(Debug)]
-struct RetainedSearch {
-    filter: String,
-    page: VecDeque<Message>,
-    /// `None` after the last page.
-    after: Option<ShortStr>,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries {
     /// From queues, and not yet sent. The prefetch of their consumers limits them.
     live: VecDeque<(Source, Message)>,
-    search: Option<RetainedSearch>,
-    /// The filters whose retained messages are read after the current search.
-    to_search: VecDeque<String>,
+    pub retained: RetainedSearches,
     /// The size of the live and retained messages that wait.
     pub bytes: usize,
     in_flight: BTreeMap<NonZeroU16, InFlightDelivery>,
@@ -121,43 +113,17 @@ impl Deliveries {
         }
     }
 
-    /// A filter waits only once, however often the client subscribes to it.
-    pub(crate) fn want_retained(&mut self, filter: String) {
-        self.forget_retained(&filter);
-        self.to_search.push_back(filter);
-    }
-
-    pub(crate) fn forget_retained(&mut self, filter: &str) {
-        self.to_search.retain(|other| other != filter);
-    }
-
-    /// Takes a page of the current search. The next is asked for when this one is sent, which bounds the memory.
-    pub(crate) fn retained_found(&mut self, messages: Vec<Message>, more_after: ShortStr) {
-        let Some(search) = &mut self.search else { return };
-        self.bytes += messages.iter().map(Message::size_bytes).sum::<usize>();
-        (search.page, search.after) = (messages.into(), Some(more_after).filter(|key| !key.is_empty()));
+    pub(crate) fn retained_found(&mut self, channel: u16, messages: Vec<Message>, more_after: ShortStr) {
+        self.bytes += self.retained.found(channel, messages, more_after);
     }
 
     /// A retained message has no source.
-    fn next_message(&mut self, session: &mut Session) -> Option<(Option<Source>, Message)> {
-        while !session.is_waiting(RETAINED_CHANNEL) {
-            let Some(search) = &mut self.search else {
-                let Some(filter) = self.to_search.pop_front() else {
-                    return self.live.pop_front().map(|(source, message)| (Some(source), message));
-                };
-                self.search = Some(RetainedSearch { filter, page: VecDeque::new(), after: Some(ShortStr::EMPTY) });
-                continue;
-            };
-            if let Some(message) = search.page.pop_front() {
-                return Some((None, message));
-            }
-            match search.after.take() {
-                Some(after) => session
-                    .call_mqtt(RETAINED_CHANNEL, MqttCall::FindRetained { pattern: pattern_of(&search.filter), after }),
-                None => self.search = None,
-            }
+    fn next_message(&mut self, lanes: &Lanes, session: &mut Session) -> Option<(Option<Source>, Message)> {
+        match self.retained.next_message(lanes.for_searches(), session) {
+            Some(message) => Some((None, message)),
+            None if self.retained.is_done() => self.live.pop_front().map(|(source, message)| (Some(source), message)),
+            None => None,
         }
-        None
     }
 
     /// The next unused packet id, from the session's own range if possible. 0 is no valid id (§2.2.1).
@@ -188,7 +154,7 @@ impl Mqtt {
             && self.deliveries.in_flight.len() < usize::from(self.negotiated.window)
             && !self.barrier.is_full()
             && let Some(id) = self.deliveries.free_id()
-            && let Some((source, message)) = self.deliveries.next_message(session)
+            && let Some((source, message)) = self.deliveries.next_message(&self.lanes, session)
         {
             self.deliveries.bytes -= message.size_bytes();
             let sent = from_message(message, self.codec.is_v5(), self.wall_ms(session))
@@ -212,24 +178,18 @@ impl Mqtt {
 
     /// The subscriptions for which the client gets this message.
     fn matching(&self, stored: &Stored, source: Option<Source>) -> Vec<Options> {
-        let all = &self.subscriptions.by_filter;
-        let fits = |filter: &str, options: Options| {
-            let is_own = options.no_local && stored.sender == Some(self.negotiated.id_digest);
-            (!is_own && matches(filter, &stored.publish.topic)).then_some(options)
-        };
+        let (all, topic) = (self.subscriptions.by_filter(), &stored.publish.topic);
+        let is_wanted = |options: &Options| !options.no_local || stored.sender != Some(self.negotiated.id_digest);
         let only = match source {
-            None => self.deliveries.search.as_ref().map(|search| &search.filter),
+            None => self.deliveries.retained.current_filter(),
             Some(Source { channel: QUEUE_CHANNEL, .. }) => {
-                let own = all.iter().filter(|(filter, _)| shared(filter).is_none());
-                return own.filter_map(|(filter, subscription)| fits(filter, subscription.options)).collect();
+                let own = matching(all, topic).into_iter().filter(|(filter, _)| shared(filter).is_none());
+                return own.map(|(_, subscription)| subscription.options).filter(is_wanted).collect();
             }
             Some(Source { channel, .. }) => self.subscriptions.shared.get(&channel),
         };
-        Vec::from_iter(
-            only.and_then(|filter| {
-                fits(shared(filter).map_or(filter.as_str(), |it| it.filter), all.get(filter)?.options)
-            }),
-        )
+        let only = only.filter(|filter| matches(shared(filter).map_or(filter.as_str(), |it| it.filter), topic));
+        Vec::from_iter(only.and_then(|filter| all.get(filter)).map(|it| it.options).filter(is_wanted))
     }
 
     /// Returns `None` if the client does not want the message, or cannot take one of its size.

@@ -41,15 +41,18 @@
 //! | `connection`, `connect_disconnect` | the order of packets and their tasks; `CONNECT` and `DISCONNECT` |
 //! | `publish`, `publishes_awaiting_routing`, `inbound_qos2` | messages from the client; those that wait to be routed; their QoS 2 |
 //! | `subscriptions`, `delivery` | `SUBSCRIBE`; live and retained messages to the client |
+//! | `bulk_subscriptions`, `filter_search`, `retained_searches` | packets with many filters; the filters of a topic; the retained messages of a filter |
 //! | `durability_barrier` | packets that wait until packet ids are durable |
 //! | `packets_allowed_while_blocked` | the packets that are still read during an alarm |
 //! | `sys_topics` | the topics below `$SYS` |
 
+mod bulk_subscriptions;
 mod codec;
 mod connect_disconnect;
 mod connection;
 mod delivery;
 mod durability_barrier;
+mod filter_search;
 mod inbound_qos2;
 mod message_conversion;
 mod packet_fixups;
@@ -57,6 +60,7 @@ mod packets_allowed_while_blocked;
 mod publish;
 mod publishes_awaiting_routing;
 mod reason_codes;
+mod retained_searches;
 mod subscriptions;
 mod sys_topics;
 mod topics_to_routing_keys;
@@ -67,5 +71,5 @@ mod tables;
 
 pub use connection::{Limits, Mqtt};
 pub use message_conversion::QOS as QOS_HEADER;
-pub use subscriptions::is_owed_by_binding;
+pub use subscriptions::{is_owed_by_binding, is_owed_by_sorted_bindings};
 pub use topics_to_routing_keys::swap;

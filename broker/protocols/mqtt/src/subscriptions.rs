@@ -14,13 +14,21 @@ use rmqtt_codec::v5::{
     QoS, RetainHandling, Subscribe, SubscribeAck, SubscribeAckReason, Unsubscribe, UnsubscribeAck, UnsubscribeAckReason,
 };
 
+use crate::bulk_subscriptions::{BINDING_LANES, tasks_in_lanes};
 use crate::connection::{CONTROL_CHANNEL, FIRST_SHARED_CHANNEL, Mqtt, QUEUE_CHANNEL, Task};
 use crate::delivery::MAX_IN_FLIGHT;
+use crate::filter_search::{Start, candidates};
 use crate::message_conversion::qos_of;
 use crate::reason_codes::{MqttError, Reason};
+use crate::retained_searches::Ticket;
 use crate::topics_to_routing_keys::{Shared, filter_of, is_filter, matches, pattern_of, shared, swap};
 
-const MAX_SUBSCRIPTIONS: usize = 1000;
+/// A member with little memory has lower limits, which are those of all bindings.
+pub(crate) const MAX_SUBSCRIPTIONS: usize = 50_000;
+/// Each has a channel.
+const MAX_SHARED_SUBSCRIPTIONS: usize = 1000;
+/// What a subscription takes in the connection, without its filter and the arguments of its bindings.
+const SUBSCRIPTION_BYTES: usize = 256;
 /// Unless all its subscribers unsubscribe, a group's queue expires when it has had no consumer for this long.
 const SHARED_EXPIRES_MS: i64 = 24 * 3600 * 1000;
 /// More than the client takes at a time, so that its next message need not wait until an acknowledgement is replicated.
@@ -47,7 +55,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    fn arguments(self, filter: &str) -> FieldTable {
+    pub(crate) fn arguments(self, filter: &str) -> FieldTable {
         let options = [
             ("qos", FieldValue::U8(self.qos.value())),
             ("no-local", FieldValue::Bool(self.no_local)),
@@ -59,7 +67,7 @@ impl Options {
     }
 
     /// The reverse of [`Options::arguments`]. A binding that was made over AMQP or HTTP may have any arguments.
-    fn of(arguments: &FieldTable) -> Self {
+    pub(crate) fn of(arguments: &FieldTable) -> Self {
         let get =
             |name| if let FieldValue::Table(options) = arguments.get(OPTIONS)? { options.get(name) } else { None };
         let id = get("id").and_then(|id| u32::try_from(id.as_i64()?).ok()).filter(|id| *id <= MAX_SUBSCRIPTION_ID);
@@ -78,11 +86,37 @@ pub fn is_owed_by_binding(key: &[u8], pattern: &[u8], arguments: impl FnOnce() -
         && Options::of(&arguments()).qos != QoS::AtMostOnce
 }
 
+/// [`is_owed_by_binding`] for any of many bindings. `from` returns those whose keys are not below the given one, in the
+/// order of their keys. `pattern` returns a binding's key.
+pub fn is_owed_by_sorted_bindings<'a, B: 'a, I: Iterator<Item = &'a B>>(
+    key: &[u8],
+    from: impl Fn(&[u8]) -> I,
+    pattern: impl Fn(&B) -> &[u8],
+    arguments: impl Fn(&B) -> FieldTable,
+) -> bool {
+    let mut is_owed = false;
+    candidates(&swap(&String::from_utf8_lossy(key)), |start| {
+        let covered = |it: &&B| start.covers(&filter_of(&String::from_utf8_lossy(pattern(it))));
+        let mut bindings = from(pattern_of(start.text()).as_bytes()).take_while(covered);
+        match start {
+            Start::Prefix(_) => return !is_owed && bindings.next().is_some(),
+            Start::Filter(_) => is_owed |= bindings.any(|it| is_owed_by_binding(key, pattern(it), || arguments(it))),
+        }
+        false
+    });
+    is_owed
+}
+
+/// The result of a filter whose call was refused.
+pub(crate) fn failure_of(refusal: &Refusal) -> SubscribeAckReason {
+    (Reason::of(refusal) as u8).try_into().unwrap_or(SubscribeAckReason::UnspecifiedError)
+}
+
 /// One filter of a `SUBSCRIBE`.
 #[derive(Debug)]
 pub(crate) struct RequestedFilter {
-    filter: String,
-    options: Options,
+    pub filter: String,
+    pub options: Options,
     retained: RetainHandling,
 }
 
@@ -90,18 +124,56 @@ pub(crate) struct RequestedFilter {
 pub(crate) struct Subscription {
     pub options: Options,
     /// The arguments of its bindings. There are two if a change of its options was interrupted.
-    bindings: Vec<FieldTable>,
+    pub bindings: Vec<FieldTable>,
+    /// Its last search for retained messages.
+    search: Option<Ticket>,
+}
+
+impl Subscription {
+    pub(crate) fn new(options: Options, bindings: Vec<FieldTable>) -> Self {
+        Self { options, bindings, search: None }
+    }
+
+    /// The filter has a second copy until its retained messages are read.
+    fn bytes(&self, filter: &str) -> usize {
+        SUBSCRIPTION_BYTES + 2 * filter.len() + self.bindings.iter().map(|it| it.as_bytes().len()).sum::<usize>()
+    }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
-    pub by_filter: BTreeMap<String, Subscription>,
+    by_filter: BTreeMap<String, Subscription>,
+    bytes: usize,
     /// The filters of shared subscriptions, by their channels.
     pub shared: BTreeMap<u16, String>,
     /// The results so far, while a `SUBSCRIBE` is carried out.
     pub results: Option<Vec<SubscribeAckReason>>,
     /// Once it is set, the client's messages name their sender.
     pub uses_no_local: bool,
+}
+
+impl Subscriptions {
+    pub(crate) fn by_filter(&self) -> &BTreeMap<String, Subscription> {
+        &self.by_filter
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The filter must be new.
+    fn insert(&mut self, filter: String, subscription: Subscription) {
+        self.bytes += subscription.bytes(&filter);
+        self.by_filter.insert(filter, subscription);
+    }
+
+    fn remove(&mut self, filter: &str) -> Option<Subscription> {
+        self.by_filter.remove(filter).inspect(|subscription| self.bytes -= subscription.bytes(filter))
+    }
+
+    fn has_capacity(&self, is_shared: bool) -> bool {
+        self.by_filter.len() < MAX_SUBSCRIPTIONS && (!is_shared || self.shared.len() < MAX_SHARED_SUBSCRIPTIONS)
+    }
 }
 
 fn table<'a>(entries: impl IntoIterator<Item = (&'a str, FieldValue)>) -> FieldTable {
@@ -123,7 +195,7 @@ fn declare(queue: ShortStr, durable: bool, limits: &[(&str, i64)]) -> Method {
     }
 }
 
-fn bind(queue: ShortStr, filter: &str, arguments: FieldTable) -> Method {
+pub(crate) fn bind(queue: ShortStr, filter: &str, arguments: FieldTable) -> Method {
     let (exchange, routing_key) = (ShortStr::from_static(EXCHANGE), pattern_of(filter));
     Method::QueueBind { queue, exchange, routing_key, no_wait: false, arguments }
 }
@@ -167,18 +239,20 @@ impl Mqtt {
             self.record_options(options);
             self.sys.subscribed(&filter, false);
             self.tasks.extend(shared(&filter).map(|_| Task::Join(filter.clone())));
-            let subscription =
-                self.subscriptions.by_filter.entry(filter).or_insert(Subscription { options, bindings: Vec::new() });
+            let known = self.subscriptions.remove(&filter);
+            let mut subscription = known.unwrap_or_else(|| Subscription::new(options, Vec::with_capacity(1)));
             subscription.bindings.push(arguments);
+            self.subscriptions.insert(filter, subscription);
         }
     }
 
-    fn record_options(&mut self, options: Options) {
+    pub(crate) fn record_options(&mut self, options: Options) {
         self.subscriptions.uses_no_local |= options.no_local;
     }
 
-    /// Filters are subscribed one by one, since `SUBACK` has a result for each, in their order (§3.9.3).
+    /// Each filter is a task, since `SUBACK` has a result for each, in their order (§3.9.3).
     pub(crate) fn subscribe_all(&mut self, subscribe: Subscribe) -> Result<(), MqttError> {
+        self.lanes.packet_has(subscribe.topic_filters.len());
         for (filter, given) in subscribe.topic_filters {
             let is_shared = shared(&filter).is_some();
             if is_shared && given.no_local {
@@ -201,7 +275,7 @@ impl Mqtt {
         Ok(())
     }
 
-    fn add_result(&mut self, result: SubscribeAckReason) {
+    pub(crate) fn add_result(&mut self, result: SubscribeAckReason) {
         self.subscriptions.results.get_or_insert_default().push(result);
     }
 
@@ -209,12 +283,15 @@ impl Mqtt {
     /// is made before the old one is removed.
     pub(crate) fn subscribe(&mut self, requested: RequestedFilter, session: &mut Session) {
         session.set_subscription_qos(Some(requested.options.qos.value()));
+        if self.fits_a_lane(&requested) {
+            return self.subscribe_in_lanes(requested, session);
+        }
         let (filter, is_shared) = (&requested.filter, shared(&requested.filter).is_some());
         if !is_filter(filter) || (is_shared && shared_queue(filter).is_none()) {
             return self.add_result(SubscribeAckReason::TopicFilterInvalid);
         }
         let before = self.subscriptions.by_filter.get(filter).map(|known| known.bindings.clone());
-        if before.is_none() && self.subscriptions.by_filter.len() >= MAX_SUBSCRIPTIONS {
+        if before.is_none() && !self.subscriptions.has_capacity(is_shared) {
             return self.add_result(SubscribeAckReason::QuotaExceeded);
         }
         self.record_options(requested.options);
@@ -228,22 +305,26 @@ impl Mqtt {
             tasks.extend(self.tasks_for_own_queue());
             tasks.push(Task::Call(CONTROL_CHANNEL, bind(self.queue.clone(), filter, bindings[0].clone())));
         }
-        tasks.extend(outdated.into_iter().map(|arguments| self.unbind(filter, arguments)));
-        let subscription = Subscription { options: requested.options, bindings };
+        tasks.extend(outdated.into_iter().map(|arguments| Task::Call(CONTROL_CHANNEL, self.unbind(filter, arguments))));
+        let subscription = Subscription::new(requested.options, bindings);
         tasks.push(Task::Subscribed(requested, subscription));
         self.do_first(tasks);
     }
 
     /// The arguments are part of a binding's identity, so they must be exactly those that it was made with.
-    fn unbind(&self, filter: &str, arguments: FieldTable) -> Task {
+    fn unbind(&self, filter: &str, arguments: FieldTable) -> Method {
         let (exchange, routing_key) = (ShortStr::from_static(EXCHANGE), pattern_of(filter));
-        Task::Call(CONTROL_CHANNEL, Method::QueueUnbind { queue: self.queue.clone(), exchange, routing_key, arguments })
+        Method::QueueUnbind { queue: self.queue.clone(), exchange, routing_key, arguments }
     }
 
     /// Declares and binds the queue of a shared subscription, and consumes from it, unless the client does so already.
     pub(crate) fn join(&mut self, filter: String, session: &mut Session) -> Result<(), MqttError> {
         let is_new = self.subscriptions.shared.values().all(|joined| *joined != filter);
         let Some((queue, topics)) = shared_queue(&filter).filter(|_| is_new) else { return Ok(()) };
+        // A session can have more if its queue was bound over AMQP or HTTP.
+        if self.subscriptions.shared.len() >= MAX_SHARED_SUBSCRIPTIONS {
+            return Err(Reason::QuotaExceeded.because("too many shared subscriptions: use several connections"));
+        }
         let channel = *self.awaited.insert(session.free_channel(FIRST_SHARED_CHANNEL)?);
         session.send(channel, declare(queue.clone(), true, &[("x-expires", SHARED_EXPIRES_MS)]));
         session.send(channel, bind(queue.clone(), topics, FieldTable::default()));
@@ -265,15 +346,22 @@ impl Mqtt {
     pub(crate) fn subscribed(
         &mut self,
         RequestedFilter { filter, options, retained }: RequestedFilter,
-        subscription: Subscription,
+        mut subscription: Subscription,
     ) {
-        let is_new = self.subscriptions.by_filter.insert(filter.clone(), subscription).is_none();
+        let before = self.subscriptions.remove(&filter);
+        let is_new = before.is_none();
+        subscription.search = before.and_then(|before| before.search);
         let wants_retained =
             retained == RetainHandling::AtSubscribe || (is_new && retained == RetainHandling::AtSubscribeNew);
         self.sys.subscribed(&filter, wants_retained);
         if wants_retained {
-            self.deliveries.want_retained(filter);
+            // A filter waits only once, however often the client subscribes to it.
+            let searches = &mut self.deliveries.retained;
+            if let Some(earlier) = subscription.search.replace(searches.add(filter.clone())) {
+                searches.cancel(earlier);
+            }
         }
+        self.subscriptions.insert(filter, subscription);
         self.add_result(options.qos.value().try_into().unwrap_or(SubscribeAckReason::GrantedQos0));
     }
 
@@ -282,6 +370,10 @@ impl Mqtt {
         if channel == QUEUE_CHANNEL && refusal.text.ends_with("in exclusive use") {
             // An earlier connection is not quite gone. The client should try again.
             return Err(Refusal { code: ReplyCode::ConnectionForced, ..refusal });
+        }
+        if self.subscriptions.results.is_some() && BINDING_LANES.contains(&channel) {
+            self.lanes.refuse(channel, &refusal);
+            return Ok(());
         }
         if self.subscriptions.results.is_none() || self.awaited != Some(channel) || channel == QUEUE_CHANNEL {
             return Err(refusal);
@@ -294,7 +386,7 @@ impl Mqtt {
             }
             break;
         }
-        self.add_result((Reason::of(&refusal) as u8).try_into().unwrap_or(SubscribeAckReason::UnspecifiedError));
+        self.add_result(failure_of(&refusal));
         Ok(())
     }
 
@@ -306,20 +398,28 @@ impl Mqtt {
 
     /// Filters stop matching at once, and `UNSUBACK` waits until their bindings are gone.
     pub(crate) fn unsubscribe(&mut self, unsubscribe: &Unsubscribe, session: &mut Session) {
-        let mut status = Vec::new();
+        self.lanes.packet_has(unsubscribe.topic_filters.len());
+        let (mut status, mut in_lanes) = (Vec::new(), Vec::new());
         for filter in &unsubscribe.topic_filters {
-            let Some(subscription) = self.subscriptions.by_filter.remove(&**filter) else {
+            let Some(subscription) = self.subscriptions.remove(filter) else {
                 status.push(UnsubscribeAckReason::NoSubscriptionExisted);
                 continue;
             };
             self.leave(filter, session);
-            self.deliveries.forget_retained(filter);
+            if let Some(search) = subscription.search {
+                self.deliveries.retained.cancel(search);
+            }
             for arguments in subscription.bindings {
-                self.tasks.push_back(self.unbind(filter, arguments));
+                let call = self.unbind(filter, arguments);
+                match self.lanes.are_used() && shared(filter).is_none() {
+                    true => in_lanes.push(call),
+                    false => self.tasks.push_back(Task::Call(CONTROL_CHANNEL, call)),
+                }
             }
             self.tasks.extend(shared_queue(filter).map(|(queue, _)| Task::Ask(MqttCall::Unsubscribe { queue })));
             status.push(UnsubscribeAckReason::Success);
         }
+        self.tasks.extend(tasks_in_lanes(in_lanes));
         let ack =
             UnsubscribeAck { packet_id: unsubscribe.packet_id, properties: Vec::new(), reason_string: None, status };
         self.tasks.push_back(Task::Respond(ack.into()));

@@ -11,6 +11,7 @@ use rmqtt_codec::v5::{PublishProperties, QoS};
 
 use crate::connection::{Mqtt, SYS_CHANNEL};
 use crate::durability_barrier::Traffic;
+use crate::filter_search::matching;
 use crate::topics_to_routing_keys::matches;
 
 const VERSION: &str = "$SYS/broker/version";
@@ -62,8 +63,8 @@ impl Mqtt {
         let before = values_of(self.sys.last.replace(facts).unwrap_or(facts));
         let mut is_wanted = false;
         for ((topic, value), (_, old)) in values_of(facts).into_iter().zip(before) {
-            let all = self.subscriptions.by_filter.iter();
-            let ids: Vec<_> = all.filter(|(filter, _)| matches(filter, topic)).map(|(_, it)| it.options.id).collect();
+            let ids: Vec<_> =
+                matching(self.subscriptions.by_filter(), topic).iter().map(|(_, it)| it.options.id).collect();
             let retain = self.sys.owed.remove(topic);
             is_wanted |= !ids.is_empty();
             if ids.is_empty() || (!retain && value == old) {

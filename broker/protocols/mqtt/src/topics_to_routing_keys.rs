@@ -62,9 +62,9 @@ pub(crate) fn pattern_of(filter: &str) -> ShortStr {
     ShortStr::truncated(&swap(filter).replace('+', "*"))
 }
 
-/// The reverse of [`pattern_of`], for a filter without a literal `*`.
+/// The reverse of [`pattern_of`], for a filter without a level that is a literal `*`.
 pub(crate) fn filter_of(pattern: &str) -> String {
-    swap(pattern).replace('*', "+")
+    swap(pattern).split('/').map(|level| if level == "*" { "+" } else { level }).collect::<Vec<_>>().join("/")
 }
 
 pub(crate) fn matches(filter: &str, topic: &str) -> bool {

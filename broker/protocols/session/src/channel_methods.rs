@@ -309,7 +309,7 @@ impl Channel {
             (PendingResponse::Plain(ok), Reply::Done) => Some(ok),
             (PendingResponse::Link, _) => None,
             (PendingResponse::Mqtt, Reply::Mqtt(reply)) => {
-                shared.out.event(crate::adapter::Event::Mqtt(reply));
+                shared.out.event(crate::adapter::Event::Mqtt { channel: self.id.number, reply });
                 None
             }
             (PendingResponse::QueueDeclare, Reply::Declared { queue, messages, consumers }) => {

@@ -265,7 +265,7 @@ impl ProtocolAdapter for Stomp {
                     "the queue of a message was just deleted: send it again",
                 ));
             }
-            Event::Mqtt(_) | Event::Link { .. } => {}
+            Event::Mqtt { .. } | Event::Link { .. } => {}
         }
         Ok(())
     }

@@ -35,7 +35,7 @@ const CLOSES_MORE_ABOVE: u64 = 18;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MemoryCharge {
-    /// The connection itself, its channels, consumers and temporary objects.
+    /// The connection itself, its channels, consumers, subscriptions and temporary objects.
     pub(crate) lasting: u64,
     pub(crate) input: u64,
     pub(crate) output: u64,
@@ -61,7 +61,8 @@ impl Client {
         let properties = self.session.client_properties().map_or(0, |table| table.as_bytes().len());
         let channels = self.session.channel_count() as u64 * CHANNEL_BYTES;
         let decisions = self.endpoint.identity.delegation().map_or(0, |it| it.bytes());
-        CONNECTION_BYTES + channels + (properties + decisions + self.short_lived.bytes()) as u64
+        let of_adapter = self.session.adapter().map_or(0, |adapter| adapter.lasting_bytes());
+        CONNECTION_BYTES + channels + (properties + decisions + of_adapter + self.short_lived.bytes()) as u64
     }
 
     fn output_bytes(&self) -> u64 {

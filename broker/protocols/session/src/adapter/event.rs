@@ -32,7 +32,10 @@ pub enum Event {
         channel: u16,
         queue: ShortStr,
     },
-    Mqtt(MqttReply),
+    Mqtt {
+        channel: u16,
+        reply: MqttReply,
+    },
     /// Only for an adapter with links, or for a mandatory publish.
     Link {
         channel: u16,

@@ -57,6 +57,11 @@ pub trait ProtocolAdapter: std::fmt::Debug + Send {
         0
     }
 
+    /// Bytes of state that lasts, such as subscriptions.
+    fn lasting_bytes(&self) -> usize {
+        0
+    }
+
     /// Bytes of deliveries that the client may not get yet.
     fn parked_bytes(&self) -> usize {
         0

@@ -50,7 +50,6 @@ use crate::cluster::Cluster;
 use crate::cluster::disk_alarm_scope::Destination;
 use crate::command_waiters::{Continuation, MqttContinuation, Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
-use crate::io::ConnId;
 use crate::peer_protocol::raft_group_ids::group_of;
 pub(in crate::clients) use state_machine_conversions::stored_mark;
 use state_machine_conversions::{reply_of, stored_steps};
@@ -133,7 +132,10 @@ impl MqttSessions {
         let Some(meta) = cluster.metadata().filter(|_| cluster.lease_fresh(cx)) else {
             return self.deferred.push((from, call));
         };
-        match connections.gate(conn, cluster, cx).and_then(|gate| self.next(&call, gate, connections, cluster, cx)) {
+        match connections
+            .gate(conn, cluster, cx)
+            .and_then(|gate| self.next(from, &call, gate, connections, cluster, cx))
+        {
             Err(refusal) => connections.reply(conn, channel, Reply::Failed(refusal), cx),
             Ok(NextStep::Reply(reply)) => connections.reply(conn, channel, Reply::Mqtt(reply), cx),
             Ok(NextStep::Wait) => self.deferred.push((from, call)),
@@ -171,7 +173,7 @@ impl MqttSessions {
         cx: &Cx,
     ) {
         if matches!(then, MqttContinuation::Find) {
-            self.retained_reads.end(conn);
+            self.retained_reads.end(ClientChannel { conn, channel });
         }
         let Some(client) = connections.connected.get(&conn).filter(|client| !client.has_ended()) else { return };
         let reply = match then {
@@ -187,6 +189,7 @@ impl MqttSessions {
 
     fn next(
         &mut self,
+        from: ClientChannel,
         call: &MqttCall,
         gate: ClientGate<'_>,
         connections: &Connections,
@@ -237,7 +240,7 @@ impl MqttSessions {
                         pattern: pattern.as_str().to_owned(),
                         after: after.as_str().to_owned(),
                     });
-                    match self.retained_reads.begin(ConnId(holder.conn), gate.vhost(), &search, cluster, cx) {
+                    match self.retained_reads.begin(from, gate.vhost(), &search, cluster, cx) {
                         true => ask(queue, MqttRequest::Find { search }, 0, MqttContinuation::Find),
                         false => NextStep::Wait,
                     }

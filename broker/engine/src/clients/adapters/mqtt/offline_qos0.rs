@@ -4,13 +4,18 @@
 
 use std::cell::LazyCell;
 
+use bytes::Bytes;
 use holdfast_machines::Publication;
-use holdfast_machines::field_table::Value;
+use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::{Binding, Destination, MetaMachine, QueueInfo};
-use holdfast_mqtt::{QOS_HEADER, is_owed_by_binding};
+use holdfast_mqtt::{QOS_HEADER, is_owed_by_binding, is_owed_by_sorted_bindings};
+use holdfast_session::mqtt_engine_calls::EXCHANGE;
 
 use crate::amqp::convert_arguments_and_errors::table_of;
+
+/// Up to this many bindings, it is cheaper to try each.
+const FEW_BINDINGS: usize = 8;
 
 fn skips_qos_0(queue: &QueueInfo, meta: &MetaMachine) -> bool {
     meta.mqtt_session_of_queue(queue).is_some_and(|it| it.options.skips_qos_0 && !meta.is_mqtt_client_connected(it))
@@ -18,8 +23,23 @@ fn skips_qos_0(queue: &QueueInfo, meta: &MetaMachine) -> bool {
 
 /// Whether a subscription with QoS 1 or 2 matches.
 fn is_owed(queue: &QueueInfo, key: &[u8], meta: &MetaMachine) -> bool {
-    let own = meta.vhost(&queue.vhost).and_then(|it| it.bindings.get(&Destination::Queue { name: queue.name.clone() }));
-    own.into_iter().flatten().any(|it: &Binding| is_owed_by_binding(key, &it.routing_key, || table_of(&it.arguments)))
+    let destination = Destination::Queue { name: queue.name.clone() };
+    let Some(own) = meta.vhost(&queue.vhost).and_then(|it| it.bindings.get(&destination)) else { return false };
+    let is_owed = |it: &Binding| is_owed_by_binding(key, &it.routing_key, || table_of(&it.arguments));
+    if own.len() <= FEW_BINDINGS {
+        return own.iter().any(is_owed);
+    }
+    // Bindings are sorted by their source, and then by their key.
+    let is_subscription = |it: &&Binding| it.source == EXCHANGE;
+    let from = |pattern: &[u8]| {
+        let (source, routing_key) = (EXCHANGE.to_owned(), Bytes::copy_from_slice(pattern));
+        let first = Binding { source, destination: destination.clone(), routing_key, arguments: Arguments::default() };
+        own.range(first..).take_while(is_subscription)
+    };
+    let before = own.iter().take_while(|it| it.source.as_str() < EXCHANGE);
+    let after = own.iter().rev().take_while(|it| it.source.as_str() > EXCHANGE);
+    is_owed_by_sorted_bindings(key, from, |it| &it.routing_key[..], |it| table_of(&it.arguments))
+        || before.chain(after).any(is_owed)
 }
 
 /// A message is delivered with the lower of its own QoS and that of the subscription.

@@ -10,9 +10,9 @@ use holdfast_machines::tenant_memory_accounts::{MemoryAccounts, Owner};
 use holdfast_machines::time::{Duration, Instant};
 
 use super::replica_memory_limits::own_replica;
+use crate::clients::connections::ClientChannel;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::io::ConnId;
 
 /// What a page counts if this member has no replica to measure it.
 const UNKNOWN_BYTES: u64 = 256 << 10;
@@ -25,30 +25,37 @@ struct Page {
     asked: Instant,
 }
 
-/// A connection reads one page at a time.
+/// A channel reads one page at a time.
 #[derive(Default)]
 pub(super) struct RetainedReadBudget {
-    pages: BTreeMap<ConnId, Page>,
+    pages: BTreeMap<ClientChannel, Page>,
     accounts: MemoryAccounts,
 }
 
 impl RetainedReadBudget {
     /// Counts the page, or returns false if the search must wait. A virtual host may always have one under way.
-    pub(super) fn begin(&mut self, conn: ConnId, vhost: &str, search: &Search, cluster: &Cluster, cx: &Cx) -> bool {
+    pub(super) fn begin(
+        &mut self,
+        reader: ClientChannel,
+        vhost: &str,
+        search: &Search,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) -> bool {
         let owner = Owner { vhost, user: "" };
         let held = self.accounts.shares(owner);
         if held.of_vhost > 0 && !held.admit(1, cx.config.budgets.backlog_bytes / 4) {
             return false;
         }
         let bytes = own_replica(search.queue, cluster).map_or(UNKNOWN_BYTES, |replica| replica.page_bytes(search));
-        self.end(conn);
+        self.end(reader);
         self.accounts.charge(owner, bytes);
-        self.pages.insert(conn, Page { vhost: vhost.to_owned(), bytes, asked: cx.now });
+        self.pages.insert(reader, Page { vhost: vhost.to_owned(), bytes, asked: cx.now });
         true
     }
 
-    pub(super) fn end(&mut self, conn: ConnId) {
-        if let Some(page) = self.pages.remove(&conn) {
+    pub(super) fn end(&mut self, reader: ClientChannel) {
+        if let Some(page) = self.pages.remove(&reader) {
             self.accounts.release(Owner { vhost: &page.vhost, user: "" }, page.bytes);
         }
     }
