@@ -120,6 +120,8 @@ pub enum Input {
     Memory(Memory),
     /// The driver reports this once a second. Without it, the member is never found slow.
     Usage(resource_usage_types::ResourceUsage),
+    /// The driver reports this now and then, for the management API.
+    Process(crate::stats::ProcessStats),
     /// No further write becomes durable. The member answers with [`Output::Exit`].
     WriteFailed { error: String },
 

@@ -227,6 +227,7 @@ impl Member {
                 self.cx.config.budgets.memory_seen(memory, self.cluster.metadata());
                 self.cluster.alarms.memory_seen(memory, &mut self.cluster.network, &mut self.cx);
             }
+            Input::Process(stats) => self.cx.process = Some(stats),
             Input::Usage(usage) => {
                 self.cluster.volumes.reclaimable_bytes = usage.reclaimable_bytes;
                 self.cluster.volumes.live_bytes = usage.live_bytes;

@@ -60,9 +60,9 @@ pub use crate::stats::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
     ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,
     ConsumerReport, ExchangeStats, Growth, HandOver, HandOverStage, LeaderQueueStats, LinkReport, LinkTotals,
-    LoginCounts, LoginReport, MemberCounters, MemberStats, MessagePaths, NamedQueues, OwnLink, PathDeliveries, PathEnd,
-    Promotion, QueueUsage, Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails,
-    WaitingMessage, ZoneRisk,
+    LoginCounts, LoginReport, MemberCounters, MemberResources, MemberStats, MessagePaths, NamedQueues, OwnLink,
+    PathDeliveries, PathEnd, ProcessStats, Promotion, QueueUsage, Rate, RepairReport, SHOWN_BYTES, Sample,
+    SocketDetails, Superseded, ThreadStats, TlsDetails, Uncommitted, WaitingMessage, ZoneRisk,
 };
 pub use crate::stats::{
     Inspection, InspectionResult, LagSummary, MemoryKind, OwnerMemoryUsage, ProducerStats, QuotaUse, ReaderPosition,

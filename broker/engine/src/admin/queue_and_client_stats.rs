@@ -15,7 +15,7 @@ use crate::admin::zone_risks::zone_risks;
 use crate::admin::{
     ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport, ExchangeStats, Growth, Inspection,
     InspectionResult, LeaderQueueStats, MemberStats, MoveReport, MoveState, OwnQueue, QueueUsage, Rate, RepairReport,
-    SessionReport, ZoneRisk,
+    SessionReport, Uncommitted, ZoneRisk,
 };
 use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::clients::connections::connection_info::Endpoint;
@@ -214,6 +214,7 @@ impl Member {
                 stream: stream.map(|stream| holdfast_machines::queue::StreamSummary { consumers, ..stream.summary() }),
                 lags_ms: lags_ms.unwrap_or_default(),
                 paused_for_ms: machine.paused_since_ms(queue).map(|since_ms| now_ms.saturating_sub(since_ms)),
+                memory_bytes: Some(machine.memory_bytes(queue)),
             };
             reported.push((queue, stats_of(machine, queue, stats, arrived_ms, now_ms), usage));
         }
@@ -340,6 +341,7 @@ fn client_report(conn: u64, client: &Client, only: Option<QueueId>, member: &Mem
             prefetch: view.prefetch,
             unacked: view.unacked,
             unconfirmed: if view.confirms { channel.publishes.open() } else { 0 },
+            uncommitted: Some(Uncommitted { messages: view.uncommitted_messages, acks: view.uncommitted_acks }),
             consumers: view.consumers.into_iter().filter_map(consumer).collect(),
             publishes,
             deliveries,

@@ -302,8 +302,13 @@ impl Member {
         }
         let parts = self.report(&query);
         let last = parts.len() - 1;
-        for (at, part) in parts.into_iter().enumerate() {
+        let reads_resources = from == self.cluster.me()
+            || self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::NEWEST);
+        for (at, mut part) in parts.into_iter().enumerate() {
             let is_last = at == last;
+            if !reads_resources {
+                part.remove_resources();
+            }
             let message = match has_detailed_reports(self.cluster.metadata()) {
                 true => PeerMessage::DetailedReport { number, is_last, part: Box::new(part) },
                 false => PeerMessage::Report { number, is_last, part: Box::new(part) },

@@ -6,7 +6,7 @@ use holdfast_machines::queue::Meter;
 
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
-use crate::stats::{MemberCounters, Rate};
+use crate::stats::{MemberCounters, MemberResources, Rate};
 
 const COUNTERS: usize = 11;
 
@@ -53,6 +53,10 @@ impl Cx {
         ] = self.rates.0.map(|meter| Rate::of(&meter, self.wall_ms));
         MemberCounters {
             uptime_ms: self.now.since(self.started).as_millis() as u64,
+            resources: Some(MemberResources {
+                max_connections: self.config.budgets.connections as u64,
+                process: self.process,
+            }),
             connections_opened,
             connections_closed,
             channels_opened,

@@ -40,6 +40,7 @@ pub(crate) struct Cx {
     pub(crate) outputs: VecDeque<Output>,
     pub(crate) metrics: Metrics,
     rates: CounterRates,
+    pub(crate) process: Option<crate::stats::ProcessStats>,
     pub(crate) stream_traffic: BTreeMap<QueueId, StreamTraffic>,
     pub(crate) started: Instant,
     /// For how many milliseconds this member did not do what was due, because its process got no processor time or was
@@ -67,6 +68,7 @@ impl Cx {
             outputs,
             metrics,
             rates: CounterRates::default(),
+            process: None,
             stream_traffic: BTreeMap::new(),
             started: now,
             still_ms: Meter::default(),

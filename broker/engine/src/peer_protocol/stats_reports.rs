@@ -9,9 +9,10 @@ use holdfast_machines::ids::{ConsumerId, MessageRef, QueueId, SessionId};
 use crate::stats::{
     CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
     ConnectionCounts, ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeStats, Growth, Inspection,
-    InspectionResult, LeaderQueueStats, LoginCounts, LoginReport, MemberCounters, MemberStats, MessagePaths, OwnLink,
-    OwnerMemoryUsage, PathDeliveries, PathEnd, QueueUsage, Rate, ReaderCounts, ReaderPosition, RepairReport, Sample,
-    SessionReport, SocketDetails, StreamDiskUsage, TlsDetails, WaitingMessage, ZoneRisk,
+    InspectionResult, LeaderQueueStats, LoginCounts, LoginReport, MemberCounters, MemberResources, MemberStats,
+    MessagePaths, OwnLink, OwnerMemoryUsage, PathDeliveries, PathEnd, ProcessStats, QueueUsage, Rate, ReaderCounts,
+    ReaderPosition, RepairReport, Sample, SessionReport, SocketDetails, StreamDiskUsage, ThreadStats, TlsDetails,
+    Uncommitted, WaitingMessage, ZoneRisk,
 };
 
 /// A question to a member, which it answers with a report.
@@ -260,7 +261,7 @@ fields! {
         acknowledged, properties, channels; details
     }
     ChannelReport {
-        number, confirms, transactional, prefetch, unacked, unconfirmed, consumers, publishes, deliveries
+        number, confirms, transactional, prefetch, unacked, unconfirmed, consumers, publishes, deliveries; uncommitted
     }
     ChannelPublishes { published, confirmed, returned, dropped }
     ChannelDeliveries { consumed_acked, consumed_unacked, got_acked, got_unacked, got_empty, redelivered, acknowledged }
@@ -281,7 +282,7 @@ pub(crate) struct PartDetails {
 
 fields! {
     PartDetails { usages, single_active, counters, links, readers }
-    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag, stream, lags_ms; paused_for_ms }
+    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag, stream, lags_ms; paused_for_ms, memory_bytes }
     ReaderCounts { consumers, delivered, redelivered, acknowledged }
     ReaderPosition { activity, offset, lag }
     StreamDiskUsage { streams, without_limit, bytes, unbounded_bytes, claimed_bytes, volume_bytes }
@@ -293,8 +294,12 @@ fields! {
     ConsumerDetails { id, arguments, place }
     MemberCounters {
         uptime_ms, connections_opened, connections_closed, channels_opened, channels_closed, queues_declared,
-        queues_created, queues_deleted, confirmed, returned, dropped, got_empty
+        queues_created, queues_deleted, confirmed, returned, dropped, got_empty; resources
     }
+    MemberResources { max_connections, process }
+    ProcessStats { pid, open_files, max_files, processors, threads }
+    ThreadStats { count, runnable, max }
+    Uncommitted { messages, acks }
 }
 
 impl Codec for ConsumerActivity {
@@ -318,6 +323,40 @@ impl Codec for ConsumerActivity {
 }
 
 impl ReportPart {
+    /// Whether it has something that exists only from [`holdfast_machines::MachineVersion::RESOURCE_REPORTS`] on.
+    pub(crate) fn has_resources(&self) -> bool {
+        self.details.counters.is_some_and(|counters| counters.resources.is_some())
+            || self.details.usages.iter().any(|(_, usage)| usage.memory_bytes.is_some())
+            || self.clients.iter().flat_map(|client| &client.channels).any(|channel| channel.uncommitted.is_some())
+    }
+
+    pub(crate) fn remove_resources(&mut self) {
+        self.details.counters.iter_mut().for_each(|counters| counters.resources = None);
+        self.details.usages.iter_mut().for_each(|(_, usage)| usage.memory_bytes = None);
+        self.clients.iter_mut().flat_map(|client| &mut client.channels).for_each(|channel| channel.uncommitted = None);
+    }
+
+    pub(crate) fn encode_with_resources(&self, out: &mut Writer) {
+        self.encode_with_message_operations(out);
+        self.details.counters.iter().for_each(|counters| counters.resources.encode(out));
+        self.details.usages.iter().for_each(|(_, usage)| usage.memory_bytes.encode(out));
+        self.clients.iter().flat_map(|client| &client.channels).for_each(|channel| channel.uncommitted.encode(out));
+    }
+
+    pub(crate) fn decode_with_resources(input: &mut Reader) -> Result<Self, DecodeError> {
+        let mut part = Self::decode_with_message_operations(input)?;
+        if let Some(counters) = &mut part.details.counters {
+            counters.resources = Codec::decode(input)?;
+        }
+        for (_, usage) in &mut part.details.usages {
+            usage.memory_bytes = Codec::decode(input)?;
+        }
+        for channel in part.clients.iter_mut().flat_map(|client| &mut client.channels) {
+            channel.uncommitted = Codec::decode(input)?;
+        }
+        Ok(part)
+    }
+
     /// Whether it has something that exists only from [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`] on.
     pub(crate) fn has_message_operations(&self) -> bool {
         self.findings.is_some()

@@ -58,6 +58,8 @@ pub struct ChannelReport {
     pub unacked: u64,
     /// Published messages that are not confirmed yet.
     pub unconfirmed: u64,
+    /// `None` if the client's member has not reported it.
+    pub uncommitted: Option<super::Uncommitted>,
     pub consumers: Vec<ConsumerReport>,
     /// `None` if the client has published nothing on the channel.
     pub publishes: Option<ChannelPublishes>,

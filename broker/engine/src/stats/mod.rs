@@ -38,6 +38,6 @@ pub use rate::Rate;
 pub use shovels_and_federation::{LinkReport, LinkTotals, OwnLink};
 pub use streams::{LagSummary, ProducerStats, ReaderCounts, ReaderPosition, StreamDiskUsage};
 pub use version_gated_stats::{
-    CertificateDetails, ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, QueueUsage,
-    SocketDetails, TlsDetails,
+    CertificateDetails, ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, MemberResources,
+    ProcessStats, QueueUsage, SocketDetails, ThreadStats, TlsDetails, Uncommitted,
 };

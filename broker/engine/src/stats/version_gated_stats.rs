@@ -28,6 +28,8 @@ pub struct QueueUsage {
     pub lags_ms: Vec<u64>,
     /// For how long the queue's deliveries have been paused.
     pub paused_for_ms: Option<u64>,
+    /// See [`holdfast_machines::queue::QueueMachine::memory_bytes`].
+    pub memory_bytes: Option<u64>,
 }
 
 impl QueueUsage {
@@ -104,10 +106,45 @@ pub enum ConsumerActivity {
     Waiting,
 }
 
+/// What a channel's open transaction holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Uncommitted {
+    pub messages: u64,
+    pub acks: u64,
+}
+
+/// What a member uses of its machine, and may use.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemberResources {
+    pub max_connections: u64,
+    /// `None` until the driver has measured it.
+    pub process: Option<ProcessStats>,
+}
+
+/// What the operating system says about a member's process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ProcessStats {
+    pub pid: u32,
+    pub open_files: u64,
+    pub max_files: u64,
+    pub processors: u64,
+    pub threads: Option<ThreadStats>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ThreadStats {
+    pub count: u64,
+    /// Those that run, or wait for a processor.
+    pub runnable: u64,
+    pub max: Option<u64>,
+}
+
 /// What has happened at a member since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemberCounters {
     pub uptime_ms: u64,
+    /// `None` if the member has not reported them.
+    pub resources: Option<MemberResources>,
     pub connections_opened: Rate,
     pub connections_closed: Rate,
     pub channels_opened: Rate,

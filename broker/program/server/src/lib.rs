@@ -32,3 +32,22 @@ pub mod threads;
 
 /// The version of RabbitMQ whose APIs a member offers. Tools use this version to decide how they behave.
 pub const RABBITMQ_VERSION: &str = "3.13.0";
+
+/// RabbitMQ's plugins whose work a member does.
+pub const BUILT_IN_PLUGINS: [&str; 15] = [
+    "rabbitmq_amqp1_0",
+    "rabbitmq_auth_mechanism_ssl",
+    "rabbitmq_consistent_hash_exchange",
+    "rabbitmq_delayed_message_exchange",
+    "rabbitmq_exchange_federation",
+    "rabbitmq_federation",
+    "rabbitmq_federation_management",
+    "rabbitmq_management",
+    "rabbitmq_management_agent",
+    "rabbitmq_prometheus",
+    "rabbitmq_queue_federation",
+    "rabbitmq_random_exchange",
+    "rabbitmq_shovel",
+    "rabbitmq_shovel_management",
+    "rabbitmq_web_dispatch",
+];

@@ -34,6 +34,7 @@ use crate::monitoring::lossy_stderr_writer;
 use crate::monitoring::memory_usage_and_limit::{self, Watermark};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::monitoring::probe_and_metrics_routes;
+use crate::monitoring::process_stats;
 use crate::monitoring::queue_metrics;
 use crate::monitoring::resource_usage;
 use crate::monitoring::startup_progress::{LateRoutes, Startup};
@@ -423,6 +424,7 @@ impl Process<'_> {
         let watermark = Watermark::new(self.config.limits.memory_high_watermark_bytes, memory_limit, inbox.clone());
         self.runtimes.sockets.spawn(watermark.clone().watch());
         self.runtimes.sockets.spawn(resource_usage::watch(metrics.clone(), inbox.clone()));
+        self.runtimes.sockets.spawn(process_stats::watch(inbox.clone()));
         let peers = Peers::new(inbox.clone(), self.tls.clone(), own_host, max_queued(watermark.bytes()));
         let passwords = Passwords::new(random("secret")?);
         passwords.set_connections(self.config.limits.connections);

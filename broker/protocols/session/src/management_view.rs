@@ -14,6 +14,9 @@ pub struct ChannelView {
     /// The limit of the next consumer, and the limit that all consumers share; 0 = no limit.
     pub prefetch: (u16, u16),
     pub unacked: u64,
+    /// The publishes and the settled deliveries of the open transaction.
+    pub uncommitted_messages: u64,
+    pub uncommitted_acks: u64,
     pub consumers: Vec<ConsumerView>,
 }
 
@@ -86,6 +89,8 @@ impl Connection {
             transactional: channel.transaction.is_some(),
             prefetch: (channel.consumer_prefetch, channel.channel_prefetch),
             unacked: unacked.values().sum(),
+            uncommitted_messages: channel.transaction.as_ref().map_or(0, |it| it.publishes.len() as u64),
+            uncommitted_acks: channel.transaction.iter().flat_map(|it| &it.settled).map(|(_, run)| run.count).sum(),
             consumers: consumers.collect(),
         })
     }

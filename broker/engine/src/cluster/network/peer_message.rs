@@ -551,6 +551,11 @@ impl Codec for PeerMessage {
                     part.memory_usage.encode(out);
                 })
             }
+            Self::DetailedReport { number, is_last, part } if part.has_resources() => tagged(out, 134, |out| {
+                number.encode(out);
+                is_last.encode(out);
+                part.encode_with_resources(out);
+            }),
             Self::DetailedReport { number, is_last, part } if part.has_message_operations() => {
                 tagged(out, 132, |out| {
                     number.encode(out);
@@ -689,6 +694,11 @@ impl Codec for PeerMessage {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,
                 part: Box::new(ReportPart { logins: Codec::decode(input)?, ..ReportPart::default() }),
+            },
+            134 => Self::DetailedReport {
+                number: Codec::decode(input)?,
+                is_last: Codec::decode(input)?,
+                part: Box::new(ReportPart::decode_with_resources(input)?),
             },
             80 => Self::DetailedReport {
                 number: Codec::decode(input)?,

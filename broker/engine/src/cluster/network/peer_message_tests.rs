@@ -14,8 +14,8 @@ use crate::peer_protocol::stream_reads::{
 };
 use crate::stats::{
     ChannelDeliveries, ChannelPlace, ChannelReport, ClientDetails, ClientReport, ConnectionCounts, ConsumerDetails,
-    ConsumerReport, ExchangeStats, Growth, LeaderQueueStats, MemberCounters, MemberStats, MessagePaths, PathEnd,
-    QueueUsage, Rate, RepairReport, Sample, WaitingMessage, ZoneRisk,
+    ConsumerReport, ExchangeStats, Growth, LeaderQueueStats, MemberCounters, MemberResources, MemberStats,
+    MessagePaths, PathEnd, ProcessStats, QueueUsage, Rate, RepairReport, Sample, Uncommitted, WaitingMessage, ZoneRisk,
 };
 
 fn report_part() -> ReportPart {
@@ -57,6 +57,24 @@ fn detailed_part() -> ReportPart {
     part.clients[0].details = Some(ClientDetails { frame_max: 4096, ..ClientDetails::default() });
     part.clients[0].channels[0].consumers[0].details = Some(ConsumerDetails::default());
     part
+}
+
+fn part_with_resources() -> ReportPart {
+    let mut part = detailed_part();
+    let resources =
+        MemberResources { max_connections: 7, process: Some(ProcessStats { pid: 3, ..Default::default() }) };
+    part.details.counters = part.details.counters.map(|it| MemberCounters { resources: Some(resources), ..it });
+    part.details.usages[0].1.memory_bytes = Some(300);
+    part.clients[0].channels[0].uncommitted = Some(Uncommitted { messages: 1, acks: 2 });
+    part
+}
+
+/// Members of machine version 12 read this message.
+#[test]
+fn a_report_without_resources_is_a_detailed_one() {
+    let mut part = part_with_resources();
+    part.remove_resources();
+    assert_eq!((part.has_resources(), part), (false, detailed_part()));
 }
 
 /// Members of machine version 8 read this message.
@@ -230,6 +248,7 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::AskReport { number: 3, query: ReportQuery::History(Some(QueueId(7))) },
         PeerMessage::Report { number: 3, is_last: true, part: Box::new(report_part()) },
         PeerMessage::DetailedReport { number: 3, is_last: true, part: Box::new(detailed_part()) },
+        PeerMessage::DetailedReport { number: 3, is_last: true, part: Box::new(part_with_resources()) },
         PeerMessage::AskReport { number: 3, query: ReportQuery::SomeQueues(vec![QueueId(7)]) },
         PeerMessage::AskReport { number: 3, query: ReportQuery::Consumers(QueueId(7)) },
         PeerMessage::AskReport { number: 3, query: ReportQuery::Counters },

@@ -2,30 +2,12 @@
 //! built in and always enabled.
 
 use holdfast_machines::meta::Pattern;
+pub(crate) use holdfast_server::BUILT_IN_PLUGINS as BUILT_IN;
 use holdfast_server::RABBITMQ_VERSION;
 use serde_json::json;
 
 use super::options::Formatter;
 use super::{CommandError, CtlArgs};
-
-/// The plugins whose work a member does.
-pub(crate) const BUILT_IN: [&str; 15] = [
-    "rabbitmq_amqp1_0",
-    "rabbitmq_auth_mechanism_ssl",
-    "rabbitmq_consistent_hash_exchange",
-    "rabbitmq_delayed_message_exchange",
-    "rabbitmq_exchange_federation",
-    "rabbitmq_federation",
-    "rabbitmq_federation_management",
-    "rabbitmq_management",
-    "rabbitmq_management_agent",
-    "rabbitmq_prometheus",
-    "rabbitmq_queue_federation",
-    "rabbitmq_random_exchange",
-    "rabbitmq_shovel",
-    "rabbitmq_shovel_management",
-    "rabbitmq_web_dispatch",
-];
 
 /// The listeners that do a plugin's work.
 pub(crate) fn listeners_of(plugin: &str) -> &'static [&'static str] {

@@ -134,6 +134,12 @@ fn host_and_port(peer: &str) -> (&str, u16) {
     (host.trim_matches(['[', ']']), port.parse().unwrap_or(0))
 }
 
+/// How a channel or an exclusive queue names its connection.
+pub(crate) fn connection_details(member: &str, peer: &str) -> Json {
+    let (peer_host, peer_port) = host_and_port(peer);
+    json!({ "name": connection_name(member, peer), "peer_host": peer_host, "peer_port": peer_port })
+}
+
 /// The name that a client has given its connection; empty if it has given none.
 fn own_name(client: &ClientReport) -> &str {
     client.properties.get("connection_name").and_then(|value| value.as_text()).unwrap_or_default()
@@ -165,6 +171,7 @@ fn write_connection(known: &MemberClient, out: &mut Fields) {
     out.add("node", || member);
     out.add("user", || &client.user);
     out.add("vhost", || &client.vhost);
+    out.add("user_who_performed_action", || &client.user);
     out.add("peer_host", || host_and_port(&client.peer).0);
     out.add("peer_port", || host_and_port(&client.peer).1);
     out.add("ssl", || client.tls);
@@ -221,6 +228,7 @@ fn write_channel(&(known, channel): &Channel, out: &mut Fields) {
     out.add("node", || member);
     out.add("user", || &client.user);
     out.add("vhost", || &client.vhost);
+    out.add("user_who_performed_action", || &client.user);
     out.add("state", || "running");
     out.add("confirm", || channel.confirms);
     out.add("transactional", || channel.transactional);
@@ -228,10 +236,11 @@ fn write_channel(&(known, channel): &Channel, out: &mut Fields) {
     out.add("global_prefetch_count", || channel.prefetch.1);
     out.add("messages_unacknowledged", || channel.unacked);
     out.add("messages_unconfirmed", || channel.unconfirmed);
+    out.add_some("messages_uncommitted", || channel.uncommitted.map(|it| it.messages));
+    out.add_some("acks_uncommitted", || channel.uncommitted.map(|it| it.acks));
     out.add("consumer_count", || channel.consumers.len());
     out.add_json("connection_details", || {
-        let (peer_host, peer_port) = host_and_port(&client.peer);
-        let mut json = json!({ "name": name_of(known), "peer_host": peer_host, "peer_port": peer_port });
+        let mut json = connection_details(member, &client.peer);
         if !own_name(client).is_empty() {
             json["user_provided_name"] = json!(own_name(client));
         }

@@ -31,13 +31,14 @@ use crate::responses::errors::Refusal;
 use crate::responses::pagination::QueryParams;
 use crate::topology::bindings::binding_json;
 use crate::topology::exchanges::exchange_json;
-use crate::users::limits_and_topic_permissions::{topic_json, vhost_json};
+use crate::users::limits_and_topic_permissions::{limits_json, topic_json, vhost_json};
 use crate::users::vhosts_users_permissions::user_json;
 use crate::{ApiResult, Management, Shared, json as answer};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
         .route("/definitions", get(export).post(import))
+        .route("/all-configuration", get(export))
         .route("/definitions/{vhost}", get(export_vhost).post(import_vhost))
         .route("/holdfast/definitions/check", post(dry_run::check))
 }
@@ -54,6 +55,8 @@ async fn export(State(management): Shared, caller: Caller) -> ApiResult {
         ("rabbitmq_version", json!(RABBITMQ_VERSION)),
         ("product_name", json!("Holdfast")),
         ("product_version", json!(env!("CARGO_PKG_VERSION"))),
+        ("rabbitmq_definition_format", json!("cluster")),
+        ("original_cluster_name", json!(management.cluster_name().await?)),
         ("users", json!(users)),
         ("vhosts", json!(vhosts)),
         ("permissions", json!(management.permissions().await?)),
@@ -70,6 +73,17 @@ async fn export_vhost(State(management): Shared, caller: Caller, Path(vhost): Pa
     for objects in definitions.values_mut().filter_map(Json::as_array_mut) {
         objects.iter_mut().filter_map(Json::as_object_mut).for_each(|object| drop(object.remove("vhost")));
     }
+    let known = management.vhost(&vhost).await?.ok_or_else(Refusal::missing)?;
+    let more = [
+        ("product_name", json!("Holdfast")),
+        ("product_version", json!(env!("CARGO_PKG_VERSION"))),
+        ("rabbitmq_definition_format", json!("single_virtual_host")),
+        ("original_vhost_name", json!(vhost)),
+        ("description", json!(known.details.description)),
+        ("metadata", vhost_json(&known)["metadata"].take()),
+        ("limits", limits_json(&known.limits)),
+    ];
+    definitions.extend(more.map(|(name, value)| (name.to_owned(), value)));
     definitions.extend(["rabbit_version", "rabbitmq_version"].map(|name| (name.to_owned(), json!(RABBITMQ_VERSION))));
     answer(Json::Object(definitions))
 }

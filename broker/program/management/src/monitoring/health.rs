@@ -14,6 +14,7 @@ use holdfast_amqp_codec::{FieldTable, Method, Properties};
 use holdfast_engine::admin::HandOverStage;
 use holdfast_engine::admin::{Alarm, Vhosts, request_reply_pairs};
 use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::meta::QueueInfo;
 use holdfast_server::network::listen::listener_protocol;
 use serde_json::{Value as Json, json};
 
@@ -36,6 +37,12 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/health/checks/is-in-service", get(is_in_service))
         .route("/health/checks/ready-to-serve-clients", get(serves_clients))
         .route("/health/checks/node-is-quorum-critical", get(is_quorum_critical))
+        // Mirrored queues do not exist. Classic queues count in the check above.
+        .route("/health/checks/node-is-mirror-sync-critical", get(|_: Caller| async { ok() }))
+        .route("/health/checks/below-node-connection-limit", get(is_below_connection_limit))
+        .route("/health/checks/reached-target-cluster-size", get(has_target_size))
+        .route("/health/checks/metadata-store/initialized", get(has_metadata))
+        .route("/health/checks/metadata-store/initialized/with-data", get(has_metadata))
         .route("/health/checks/virtual-hosts", get(virtual_hosts))
         .route("/health/checks/protocol-listener/{protocol}", get(protocol_listener))
         .route("/health/checks/port-listener/{port}", get(port_listener))
@@ -106,6 +113,38 @@ async fn member_is_in_service(State(management): Shared, caller: Caller, Path(na
     }
 }
 
+async fn is_below_connection_limit(State(management): Shared, _: Caller) -> ApiResult {
+    let (report, counters) = tokio::try_join!(management.members_report(), management.counters())?;
+    let used = report.members.iter().find(|it| it.name == management.member).map(|it| it.stats.connections);
+    let resources = counters.iter().find(|(name, _)| *name == management.member).and_then(|(_, it)| it.resources);
+    match used.zip(resources) {
+        Some((used, resources)) if used < resources.max_connections => ok(),
+        Some((used, _)) => failed("node connection limit is reached", "connections", json!(used)),
+        None => Err(Refusal::unavailable("this member's connections are not known now: try again")),
+    }
+}
+
+/// The target is the number of members that the cluster expects.
+async fn has_target_size(State(management): Shared, _: Caller) -> ApiResult {
+    let members = management.members().await?;
+    let (online, target) = (members.iter().filter(|member| member.live).count(), members.len());
+    let reason = format!("target cluster size not reached: {online} of {target} nodes are online");
+    if online >= target { ok() } else { failed(&reason, "online", json!(online)) }
+}
+
+async fn has_metadata(State(management): Shared, _: Caller) -> ApiResult {
+    match management.health().await?.machine_version {
+        Some(_) => ok(),
+        None => failed("this member has no metadata yet", "node", json!(management.member)),
+    }
+}
+
+/// How a failed check names a queue.
+pub(crate) fn queue_in_check(QueueInfo { vhost, name, .. }: &QueueInfo) -> Json {
+    let readable_name = format!("queue '{name}' in vhost '{vhost}'");
+    json!({ "name": name, "readable_name": readable_name, "virtual_host": vhost, "type": "quorum" })
+}
+
 /// All virtual hosts are available while the metadata have a majority, since they are part of the metadata.
 async fn virtual_hosts(State(management): Shared, _: Caller) -> ApiResult {
     match management.health().await?.quorum {
@@ -139,12 +178,13 @@ async fn is_quorum_critical(State(management): Shared, _: Caller) -> ApiResult {
     let groups = management.ask(request_reply_pairs::Groups { limit: 1 }).await?;
     let metadata = groups.iter().filter(|group| group.id == RaftGroupId::META.0).flat_map(|group| &group.replicas);
     if needs(member, metadata.filter(|it| it.voter).map(|it| it.name.as_str()), &live) {
-        critical.push(json!({ "name": "metadata of the cluster", "virtual_host": null, "type": "metadata" }));
+        let name = "metadata of the cluster";
+        critical.push(json!({ "name": name, "readable_name": name, "virtual_host": null, "type": "metadata" }));
     }
     for queue in management.queues(Vhosts::All, None, false).await? {
         let voters = queue.report.replicas.iter().filter(|it| it.voter);
         if needs(member, voters.map(|it| it.name.as_str()), &live) {
-            critical.push(json!({ "name": queue.info.name, "virtual_host": queue.info.vhost, "type": "quorum" }));
+            critical.push(queue_in_check(&queue.info));
         }
     }
     let reason = "There are queues that would lose their quorum if the target node is shut down";
@@ -157,7 +197,7 @@ async fn protocol_listener(State(management): Shared, _: Caller, Path(protocol):
     let is_active = |asked: &str| active.contains(&listener_protocol(&asked.to_ascii_lowercase()));
     let missing: Vec<&str> = protocol.split(',').map(str::trim).filter(|asked| !is_active(asked)).collect();
     if missing.is_empty() {
-        return answer(json!({ "status": "ok", "protocol": protocol }));
+        return answer(json!({ "status": "ok", "protocol": protocol, "protocols": active }));
     }
     // `rabbitmqadmin` cannot read the response without `protocols`.
     let body = json!({

@@ -5,5 +5,6 @@ pub(crate) mod archive_status;
 pub(crate) mod certificate_expiry;
 pub(crate) mod console_info;
 pub(crate) mod health;
+pub(crate) mod nodes;
 pub(crate) mod overview;
 pub(crate) mod zones_and_routing_preview;

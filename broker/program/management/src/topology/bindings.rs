@@ -149,15 +149,21 @@ async fn bindings_of(
     Path((vhost, name)): Path<(String, String)>,
     query: QueryParams,
 ) -> ApiResult {
+    // As in RabbitMQ, these lists do not ask whether the virtual host, the queue or the exchange exists.
+    if !caller.has_vhost(&vhost) {
+        return list(&query, async { Ok(Vec::new()) }).await;
+    }
     let vhosts = caller.sees(&vhost)?;
     let exchange = exchange_name(&name).to_owned();
     if let Side::DestinationQueue = side {
-        // Every queue has a binding to the default exchange, so a queue without bindings does not exist.
-        let bindings = management.bindings(vhosts, Some(Destination::Queue { name })).await?;
-        return if bindings.is_empty() { Err(Refusal::missing()) } else { list(&query, async { Ok(bindings) }).await };
-    }
-    if management.exchanges(vhosts.clone(), false).await?.iter().all(|known| known.name != exchange) {
-        return Err(Refusal::missing());
+        let (routing_key, destination) = (Bytes::from(name.clone()), Destination::Queue { name });
+        let mut bindings = management.bindings(vhosts, Some(destination.clone())).await?;
+        if bindings.is_empty() {
+            let to_default =
+                Binding { source: String::new(), destination, routing_key, arguments: Arguments::default() };
+            bindings.push((vhost, to_default));
+        }
+        return list(&query, async { Ok(bindings) }).await;
     }
     let destination = match side {
         Side::Source => None,

@@ -5,4 +5,5 @@
 pub(crate) mod bindings;
 pub(crate) mod exchanges;
 pub(crate) mod queues;
+pub(crate) mod replica_status;
 pub(crate) mod super_streams;

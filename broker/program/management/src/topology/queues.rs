@@ -15,10 +15,12 @@ use holdfast_engine::admin::{
     AdminAction, Growth, KnownMember, LeaderQueueStats, PathEnd, QueueAction, QueueDetail, QueueName, QueueUsage, Rate,
     VhostTotals, Vhosts, request_reply_pairs,
 };
+use holdfast_machines::field_table::Value;
 use holdfast_machines::meta::QueueType;
 use holdfast_server::threads::runtimes::long_work;
 use serde_json::{Value as Json, json};
 
+use crate::clients::connections::connection_details;
 use crate::messages::amqp_session::{AmqpSession, short};
 use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
@@ -117,6 +119,8 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
     out.add("durable", || info.durable);
     out.add("auto_delete", || info.auto_delete);
     out.add("exclusive", || info.exclusive.is_some());
+    out.add("internal", || false);
+    out.add("internal_owner", || false);
     out.add_json("arguments", || amqp_table_json::to_json(&info.arguments));
     out.add("type", || QueueType::of(&info.arguments).name());
     out.add_some("node", || report.leader.as_ref());
@@ -134,8 +138,10 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
     out.add_json("effective_policy_definition", || {
         policy.map_or_else(|| json!({}), |it| amqp_table_json::to_json(&it.definition))
     });
+    out.add_json("delivery_limit", || delivery_limit(queue));
     if let Some(reported) = reported {
         write_lengths(reported, out);
+        write_storage(reported, report.group.is_some(), out);
         out.add_some("messages_dlx", || reported.dead_letters);
         out.add("message_bytes", || reported.ready_bytes + reported.unacked_bytes);
         out.add("message_bytes_ready", || reported.ready_bytes);
@@ -145,6 +151,7 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
         out.add_some("oldest_message_age_ms", || reported.oldest_age_ms.filter(|_| reported.ready > 0));
     }
     if let Some(usage) = usage {
+        out.add_some("memory", || usage.memory_bytes);
         out.add("paused", || usage.paused_for_ms.is_some());
         out.add_some("paused_for_ms", || usage.paused_for_ms);
         out.add("consumer_capacity", || usage.capacity());
@@ -163,6 +170,32 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
     });
     out.add("copies_wanted", || report.replicas_wanted);
     out.add("moving_to", || &report.moving_to);
+}
+
+/// The smaller limit of a quorum queue's argument and policy. A negative one is `unlimited`.
+///
+/// `None` if neither is set. NServiceBus would replace `unlimited` with a policy, and refuses that before RabbitMQ 4.
+fn delivery_limit(QueueDetail { info, report, .. }: &QueueDetail) -> Option<Json> {
+    let of_policy = report.policy.as_ref().and_then(|policy| policy.definition.get("delivery-limit"));
+    let set =
+        || [info.arguments.get("x-delivery-limit"), of_policy].into_iter().flatten().filter_map(Value::as_integer);
+    let shown = set().filter(|limit| *limit >= 0).min().map_or_else(|| json!("unlimited"), |limit| json!(limit));
+    (QueueType::of(&info.arguments) == QueueType::Quorum && set().next().is_some()).then_some(shown)
+}
+
+/// A replicated queue keeps all its messages on the disk, and any other keeps them in memory.
+fn write_storage(reported: &LeaderQueueStats, is_replicated: bool, out: &mut Fields) {
+    let on_disk = |count: u64| if is_replicated { count } else { 0 };
+    let in_memory = |count: u64| if is_replicated { 0 } else { count };
+    let bytes = reported.ready_bytes + reported.unacked_bytes;
+    out.add("messages_persistent", || on_disk(reported.messages()));
+    out.add("message_bytes_persistent", || on_disk(bytes));
+    out.add("messages_ram", || in_memory(reported.messages()));
+    out.add("messages_ready_ram", || in_memory(reported.ready));
+    out.add("messages_unacknowledged_ram", || in_memory(reported.unacked));
+    out.add("message_bytes_ram", || in_memory(bytes));
+    out.add("messages_paged_out", || 0);
+    out.add("message_bytes_paged_out", || 0);
 }
 
 /// For one queue, RabbitMQ has these fields even if they are null.
@@ -225,6 +258,7 @@ async fn queue(
     let live = management.reachable_members().await?;
     let found = found.first().ok_or_else(Refusal::missing)?;
     let mut json = whole(|out| {
+        ["policy", "operator_policy"].into_iter().for_each(|name| out.add(name, || Json::Null));
         write_queue(found, &live, true, out);
         found.usage.iter().for_each(|usage| write_nulls(usage, out));
     });
@@ -232,6 +266,12 @@ async fn queue(
         let mut stats = json["message_stats"].take();
         management.add_history(&query, Some((vhost.clone(), name.clone())), reported, &mut json, &mut stats).await?;
         json["message_stats"] = stats;
+    }
+    if let Some(owner) = found.info.exclusive.filter(|_| needs(&query, &["owner_pid_details"])) {
+        let session = management.ask(manage::Sessions { sessions: [owner].into() }).await?.remove(&owner);
+        if let Some(session) = session.filter(|it| caller.is_monitor() || it.user == caller.identity.name) {
+            json["owner_pid_details"] = connection_details(&session.member, &session.peer);
+        }
     }
     let consumers = async {
         match found.stats.filter(|_| found.stale_since_ms.is_none()) {

@@ -31,6 +31,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/whoami", get(whoami))
         .route("/auth", get(login_methods))
         .route("/auth/attempts/{member}", get(attempts))
+        .route("/auth/attempts/{member}/source", get(attempts_by_source))
 }
 
 /// The only route with a body that needs no login.
@@ -80,6 +81,13 @@ async fn attempts(State(management): Shared, caller: Caller, Path(member): Path<
         })
     };
     answer(json!([row("amqp091", report.clients), row("http", report.http)]))
+}
+
+/// Empty, as in RabbitMQ by default: logins are not counted by address.
+async fn attempts_by_source(State(management): Shared, caller: Caller, Path(member): Path<String>) -> ApiResult {
+    caller.need_monitor()?;
+    management.ask(manage::Logins { member }).await?;
+    answer(json!([]))
 }
 
 /// Tells tools how people can log in. Needs no user, since tools ask this before the login.

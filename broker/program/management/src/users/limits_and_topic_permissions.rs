@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
-use axum::routing::{delete, get, put};
+use axum::routing::{get, put};
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{ManagementAction, NameSelector, Tenant, VhostReport};
 use holdfast_machines::meta::{Limits, QueueType, Quotas, TopicPermission, VhostDetails};
@@ -29,7 +29,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
         .route("/topic-permissions", get(topic_permissions))
         .route("/topic-permissions/{vhost}/{user}", get(topics_of).put(put_topic).delete(delete_topics))
-        .route("/topic-permissions/{vhost}/{user}/{exchange}", delete(delete_topic))
+        .route("/topic-permissions/{vhost}/{user}/{exchange}", get(topic).delete(delete_topic))
         .route("/vhosts/{vhost}/topic-permissions", get(topics_in_vhost))
         .route("/users/{user}/topic-permissions", get(topics_of_user))
         .route("/vhost-limits", get(vhost_limits))
@@ -88,6 +88,17 @@ async fn topics_of(
     query: QueryParams,
 ) -> ApiResult {
     list_topics(&management.topics(&vhost, &user).await?, &query)
+}
+
+async fn topic(
+    State(management): Shared,
+    _: Administrator,
+    Path((vhost, user, exchange)): Path<(String, String, String)>,
+    query: QueryParams,
+) -> ApiResult {
+    let mut found = management.topics(&vhost, &user).await?;
+    found.retain(|permission| permission.exchange == exchange);
+    if found.is_empty() { Err(Refusal::missing()) } else { list_topics(&found, &query) }
 }
 
 #[derive(Deserialize)]

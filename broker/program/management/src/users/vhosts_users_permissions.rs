@@ -12,7 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{
-    AccessReport, AdminAction, ManagementAction, NameSelector, PermissionRecord, VhostReport, VhostTotals,
+    AccessReport, AdminAction, KnownMember, ManagementAction, NameSelector, PermissionRecord, VhostReport, VhostTotals,
 };
 use holdfast_machines::meta::{Limits, NewUser, StoredPassword};
 use holdfast_server::monitoring::http_request_audit::AuditedRequest;
@@ -92,19 +92,29 @@ async fn vhosts(State(management): Shared, caller: Caller, query: QueryParams) -
     let totals = management.vhost_totals(caller.visible(), &query).await?;
     let totals: HashMap<&str, &VhostTotals> = totals.iter().map(|totals| (totals.vhost.as_str(), totals)).collect();
     let seen = all.iter().filter(|vhost| caller.is_monitor() || caller.may_enter(&vhost.name));
-    list(seen.map(|vhost| with_totals(vhost, totals.get(vhost.name.as_str()).copied())).collect(), &query)
+    let state = cluster_state(&management.members().await?);
+    list(seen.map(|vhost| with_totals(vhost, totals.get(vhost.name.as_str()).copied(), &state)).collect(), &query)
 }
 
 async fn vhost(State(management): Shared, user: LoggedIn, Path(name): Path<String>, query: QueryParams) -> ApiResult {
     let seen = user.in_vhost(&management, &name).await?.sees(&name)?;
     let totals = management.vhost_totals(seen, &query).await?;
     let vhost = management.vhost(&name).await?.ok_or_else(Refusal::missing)?;
-    one(with_totals(&vhost, totals.iter().find(|totals| totals.vhost == name)), &query)
+    let state = cluster_state(&management.members().await?);
+    one(with_totals(&vhost, totals.iter().find(|totals| totals.vhost == name), &state), &query)
+}
+
+/// Every virtual host runs on each member that does.
+fn cluster_state(members: &[KnownMember]) -> Json {
+    let state = |it: &KnownMember| (it.name.clone(), json!(if it.live { "running" } else { "nodedown" }));
+    Json::Object(members.iter().map(state).collect())
 }
 
 /// A virtual host with the messages of its queues.
-fn with_totals(vhost: &VhostReport, totals: Option<&VhostTotals>) -> Json {
+fn with_totals(vhost: &VhostReport, totals: Option<&VhostTotals>, cluster_state: &Json) -> Json {
     let mut json = vhost_json(vhost);
+    json[deletion_protection::FIELD] = json!(vhost.is_protected_from_deletion);
+    json["cluster_state"] = cluster_state.clone();
     if let Some(stats) = totals.and_then(|totals| totals.stats.as_ref()) {
         extend(&mut json, whole(|out| write_lengths(stats, out)));
         json["message_stats"] = stats_json([stats].into_iter());

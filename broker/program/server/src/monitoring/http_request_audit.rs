@@ -81,9 +81,8 @@ async fn audited(prefix: &str, caller: Option<Identity>, request: Request, next:
     let path = parts.uri.path();
     let (path, shows_data) = match path.split('/').skip(1).collect::<Vec<_>>()[..] {
         ["auth", "hash_password", ..] => ("/auth/hash_password", false),
-        ["holdfast", "queues" | "streams", _, _, "messages" | "unacked" | "groups"] | ["definitions", ..] => {
-            (path, true)
-        }
+        ["holdfast", "queues" | "streams", _, _, "messages" | "unacked" | "groups"]
+        | ["definitions" | "all-configuration", ..] => (path, true),
         _ => (path, false),
     };
     let record = AuditRecord {

@@ -665,7 +665,7 @@ fn encode_one(
 }
 
 /// How many files this process has open, and may have.
-fn open_files() -> (u64, u64) {
+pub(crate) fn open_files() -> (u64, u64) {
     let open = std::fs::read_dir(holdfast_os::OPEN_FILES).map_or(0, |files| files.count() as u64);
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     (open, limit.unwrap_or(u64::MAX >> 1))

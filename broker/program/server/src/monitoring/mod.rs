@@ -10,6 +10,7 @@ pub mod memory_usage_and_limit;
 pub(crate) mod metrics;
 mod peer_metrics;
 pub(crate) mod probe_and_metrics_routes;
+pub(crate) mod process_stats;
 pub(crate) mod queue_metrics;
 mod quota_metrics;
 mod renamed_log_targets;
