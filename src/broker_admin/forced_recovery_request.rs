@@ -14,8 +14,12 @@ pub struct RecoveryPart {
 impl RecoveryPart {
     /// `nonce` distinguishes this recovery from others.
     pub fn new(plan_hash: &str, nonce: u64, found: &[RawInventory]) -> Result<Self, serde_json::Error> {
-        let body =
-            Encoded::json(&PartRequest { plan_hash: plan_hash.to_owned(), nonce: format!("{nonce:016x}"), found })?;
+        let body = Encoded::json(&PartRequest {
+            plan_hash: plan_hash.to_owned(),
+            nonce: format!("{nonce:016x}"),
+            found,
+            offset_gap: None,
+        })?;
         Ok(Self { plan_hash: plan_hash.to_owned(), disks: found.len(), body })
     }
 }

@@ -244,6 +244,8 @@ mutations! {
     BacklogEndsWithRun,
     /// After a recovery or a restore, a stream gives the offsets of lost messages to new ones.
     NoJumpAfterRecovery,
+    /// A restore in place continues where the last stream of its name ended, although an earlier one went further.
+    EarlierEndForgotten,
     /// A reader of a stream also takes the commands that were sent twice, and not applied.
     SkippedCommandsRead,
     /// Packing loses messages of a stream, and nobody compares the checksum.
@@ -378,6 +380,7 @@ impl Mutation {
             | Self::RepeatNotMarked
             | Self::BacklogEndsWithRun => Profile::Shovels,
             Self::NoJumpAfterRecovery
+            | Self::EarlierEndForgotten
             | Self::SkippedCommandsRead
             | Self::PackLacksMessage
             | Self::SkippedPartsUnlisted

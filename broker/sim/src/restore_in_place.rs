@@ -128,7 +128,7 @@ fn arrived(world: &World) -> u64 {
 }
 
 /// Repeats a request at any member until it succeeds.
-fn carry_out(world: &mut World, action: &AdminAction, rng: &mut Rng) -> Result<(), Violation> {
+pub(crate) fn carry_out(world: &mut World, action: &AdminAction, rng: &mut Rng) -> Result<(), Violation> {
     let end = world.now_us + TIMEOUT_US;
     loop {
         let request = world.admin_request(rng.index(MEMBERS), action.clone())?;
@@ -142,7 +142,7 @@ fn carry_out(world: &mut World, action: &AdminAction, rng: &mut Rng) -> Result<(
     }
 }
 
-fn run_for(world: &mut World, us: u64) -> Result<(), Violation> {
+pub(crate) fn run_for(world: &mut World, us: u64) -> Result<(), Violation> {
     let end = world.now_us + us;
     while world.step(end)? {}
     Ok(())

@@ -45,6 +45,7 @@ pub fn new_cluster(rng: &mut Rng) -> NewCluster {
         defaults: None,
         user: None,
         nonce: rng.draw(),
+        offset_gap: None,
     }
 }
 

@@ -16,6 +16,9 @@ pub struct QueueScope {
     pub even_if_away: bool,
     /// The virtual host and name of a single queue.
     pub queue: Option<(String, String)>,
+    /// How many offsets the streams skip, instead of a jump. It does not change the plan.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offset_gap: Option<u64>,
 }
 
 /// The same reports give the same plan.

@@ -21,11 +21,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_machines::ids::{Incarnation, MemberId, RaftGroupId, ReplicaId};
+use holdfast_machines::ids::{Incarnation, MemberId, QueueId, RaftGroupId, ReplicaId};
 use holdfast_machines::meta::{FROM_A_COPY, RaftGroupMetadata, first_term_of};
 use holdfast_machines::queue::QueueMachine;
 use holdfast_machines::{AnyMachine, Machine};
-use holdfast_replica::{MissingPayloads, NextIncarnation, TakeoverError, group_key};
+use holdfast_replica::{MissingPayloads, NextIncarnation, Tail, TakeoverError, group_key};
 
 use crate::cluster::Cluster;
 use crate::cluster::replicas::Replicas;
@@ -59,6 +59,7 @@ fn next_incarnation(group: RaftGroupId, info: &RaftGroupMetadata, me: MemberId) 
         generation: own.generation,
         changed_at: info.changed_at,
         first_term: first_term_of(info.incarnation.counter),
+        tail: Tail::Doubtful,
     }
 }
 
@@ -158,6 +159,10 @@ impl NextIncarnations {
     ) {
         let (incarnation, counter, now) =
             (next_incarnation(group, info, cluster.me()), info.incarnation.counter, cx.now);
+        // Messages in doubtful entries would get their offsets after a jump.
+        let is_chosen = |queue: &QueueId| cluster.metadata().is_some_and(|meta| meta.chosen_gap(*queue).is_some());
+        let tail = if info.queues.iter().any(is_chosen) { Tail::Sure } else { Tail::Doubtful };
+        let incarnation = NextIncarnation { tail, ..incarnation };
         let Some(host) = cluster.replicas.hosts_mut() else { return };
         let mut lost = 0;
         let renew = |machine: AnyMachine, missing: &MissingPayloads| match machine {

@@ -174,6 +174,16 @@ impl InPlaceRestore<'_> {
                     then,
                 );
             }
+            RestoreStep::CompleteStreamFrom { target, outline, origin, gap } => {
+                let Some((group, queue)) = target_of(&target, Some(streams::metadata(self.cluster)?))? else {
+                    return Ok(Some(COMPLETE));
+                };
+                let copy = streams::StreamCopy { target: &target, queue, origin: &origin, end: outline.next_offset };
+                let used = copy.prepare_gap(gap, self.cluster, self.cx)?;
+                let then = RestoreContinuation::Complete { target, messages: outline.messages };
+                let command = QueueCommand::EndStreamRestoreAfter { queue, outline: outline.into(), used };
+                return self.ask(request, group, command, then);
+            }
             RestoreStep::BeginVhost { target: RestoreTarget { vhost, id, .. }, content } => {
                 MetaCommand::BeginVhostRestore { vhost, id, content }
             }

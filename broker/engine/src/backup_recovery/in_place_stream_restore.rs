@@ -7,15 +7,19 @@ use holdfast_admin_types::StreamsProgress;
 use holdfast_kafka::groups::restored_record;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::in_place_restore_types::{RestoreTarget, RestoredOffset};
-use holdfast_machines::meta::{MetaCommand, MetaMachine, StreamRestore, StreamRestoreCommand, TopicCommand};
-use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::meta::{
+    MetaCommand, MetaMachine, OffsetsCommand, Rewind, StreamOrigin, StreamRestore, StreamRestoreCommand, TopicCommand,
+};
+use holdfast_machines::queue::{QueueCommand, UsedOffsets};
 use holdfast_machines::{Machine, MachineVersion};
 use holdfast_manifests::pluralize::counted;
 
 use super::in_place_restore::StepResult;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
+use crate::io::Severity;
 use crate::peer_protocol::raft_group_ids::group_of;
 
 pub(super) fn metadata(cluster: &Cluster) -> Result<&MetaMachine, AdminError> {
@@ -96,4 +100,49 @@ pub(super) fn offsets(
         Some((group_of(meta, queue)?, QueueCommand::RestoreOffsets { queue, records }))
     });
     command.map(Some).ok_or_else(|| not_yet(target))
+}
+
+/// A restored stream that has all its messages.
+pub(super) struct StreamCopy<'a> {
+    pub target: &'a RestoreTarget,
+    pub queue: QueueId,
+    pub origin: &'a StreamOrigin,
+    pub end: u64,
+}
+
+impl StreamCopy<'_> {
+    /// Returns the offsets that its next record must skip. Unless it jumps, committed offsets are lowered to its end.
+    pub(super) fn prepare_gap(
+        &self,
+        chosen: Option<u64>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Result<UsedOffsets, AdminError> {
+        let Self { target: RestoreTarget { vhost, name, .. }, queue, origin, end } = *self;
+        let later = |error: String| Err(refused(AdminErrorKind::Unavailable, error, "repeat the request"));
+        let (meta, now_ms) = (metadata(cluster)?, cluster.time.best_time_ms(cx));
+        if meta.version() < MachineVersion::OFFSET_GAPS {
+            return later("this member has not heard that all members run this release".into());
+        }
+        let used = match chosen {
+            Some(size) => UsedOffsets { end: end.saturating_add(size), is_open_ended: false },
+            None if meta.awaits_end_of(vhost, name, now_ms) => {
+                return later(format!("the replicas of the deleted stream '{name}' have not reported its end yet"));
+            }
+            None => meta.offsets_used_by(vhost, name, origin, now_ms),
+        };
+        if let Some(incarnation) = meta.incarnation_of(queue).filter(|_| !used.is_open_ended) {
+            let command = OffsetsCommand::Rewound { queue, rewind: Rewind { incarnation, end, at_ms: now_ms } };
+            cluster.ask_metadata(MetaCommand::Offsets { command }, Waiter::Nobody);
+        }
+        let next = match used.is_open_ended {
+            true => "jumps, since the offsets that this name has used are not known".to_owned(),
+            false => format!("gets offset {}", used.end.max(end)),
+        };
+        cx.event(
+            Severity::Info,
+            format!("stream '{name}' in vhost '{vhost}' is restored up to offset {end}; its next record {next}"),
+        );
+        Ok(used)
+    }
 }

@@ -9,11 +9,13 @@
 //! | `backup` | makes backups |
 //! | `in_place_restore` | restores a virtual host, a queue or a failover's lost messages into a running cluster |
 //! | `in_place_stream_restore` | the steps of that for a topic or for streams |
+//! | `deleted_stream_report` | tells the metadata where a deleted stream ended |
 //! | `queue_recovery` | forced recovery of single queues |
 //! | `forced_raft_group_restart` | continues a recovered group from a single copy |
 
 pub(crate) mod archive;
 pub mod backup;
+pub(crate) mod deleted_stream_report;
 pub(crate) mod forced_raft_group_restart;
 pub(crate) mod in_place_restore;
 mod in_place_stream_restore;

@@ -134,6 +134,7 @@ fn surrounded(
         wall_ms: cluster.time.best_time_ms(cx),
         topic: &|name| shared.catalog.topic(meta, &info.vhost, name),
         is_deleted: &|stream| meta.was_declared(stream) && meta.queue(stream).is_none(),
+        rewind_of: &|stream| meta.rewind_of(stream),
     });
 }
 

@@ -81,7 +81,7 @@ fn bounds_of(stream: &Stream, asked: i64) -> Bounds {
         ToList::EARLIEST => stream.first_offset(),
         _ => stream.offset_of_timestamp(timestamp),
     };
-    Bounds { floor: stream.floor(), end: stream.next_offset(), will_jump: stream.must_jump(), offset, timestamp }
+    Bounds { floor: stream.floor(), end: stream.next_offset(), will_jump: stream.has_pending_gap(), offset, timestamp }
 }
 
 /// The answer to a question about a partition.

@@ -10,6 +10,7 @@
 //! | `raft_proposals`, `entry_builder` | the groups led here; turns batches of commands into entries |
 //! | `proposal_linger`, `cross_queue_batching` | entries that wait for more commands |
 //! | `queue_reconciler` | keeps a group's queues and version in line with the metadata |
+//! | `chosen_offset_gap` | applies the gap in offsets that a user has chosen for a recovery |
 //! | `dead_member_cleanup` | tells the groups, a few at a time, that a boot has ended |
 //! | `announce_and_resend` | tells gateways who leads, and what they have missed |
 //! | `send_confirms_and_deliveries`, `attach_message_contents` | send the effects of entries to the gateways, with their messages |
@@ -33,6 +34,7 @@
 
 mod announce_and_resend;
 pub(crate) mod attach_message_contents;
+mod chosen_offset_gap;
 mod cross_queue_batching;
 pub(crate) mod dead_letters;
 mod dead_member_cleanup;

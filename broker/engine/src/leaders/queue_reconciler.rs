@@ -109,6 +109,7 @@ impl Leaders {
         let mut commands: Vec<QueueCommand> = self.version_to_follow(group, cluster).into_iter().collect();
         commands.extend(self.queues_to_create(group, cluster));
         commands.extend(self.queues_to_configure(group, cluster));
+        commands.extend(self.gaps_to_choose(group, cluster));
         let has_leases = self.queue_machine(group, cluster).is_some_and(|machine| machine.has_leases());
         commands.extend(has_leases.then_some(QueueCommand::RenewLeases));
         commands

@@ -361,6 +361,7 @@ impl Leaders {
             _ => None,
         });
         let deleted: Vec<QueueId> = deleted.collect();
+        self.report_rewinds(group, cluster, cx);
         self.propose_own(group, commands, cluster, cx);
         for queue in deleted {
             cluster.forget_deleted_queue(queue);

@@ -8,6 +8,7 @@ use holdfast_machines::meta::{Change, MetaEffect};
 use holdfast_machines::queue::QueueCommand;
 use holdfast_replica::group_key;
 
+use crate::backup_recovery::deleted_stream_report;
 use crate::io::ConnId;
 use crate::member::Member;
 use crate::peer_protocol::raft_group_ids::{incarnation_of, transient_group_of};
@@ -84,6 +85,7 @@ impl Member {
             }
             Change::TransientExchangesDropped => self.clients.connections.transient_exchanges_dropped(&self.cx),
             Change::GroupDestroyed { group, incarnation } => {
+                deleted_stream_report::report_if_stream(group, incarnation, &mut self.cluster);
                 // The replica here may still be of an earlier incarnation. It must be destroyed too.
                 let here = self.cluster.replicas.hosts().and_then(|host| host.key(group)).map(incarnation_of);
                 let earlier = here.filter(|here| here.counter < incarnation.counter);

@@ -3,9 +3,11 @@
 use crate::test_cluster::recovery::{
     QUEUE, TwoAway, expect_messages, on_some, plan, recover, set_policy, two_of_three_away,
 };
+use crate::test_cluster::streams::from;
 use crate::test_cluster::{Cluster, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
+use holdfast_engine::queue_recovery::QueueScope;
 use holdfast_journal::{Corruption, Recovered};
 use holdfast_machines::time::Duration;
 use holdfast_recovery::forced_recovery::Outcome;
@@ -481,4 +483,42 @@ fn a_recovery_from_a_lost_replica_is_reported_and_can_be_repeated() {
     cluster.run(Duration::from_secs(10));
     assert_eq!(said(&cluster), 1);
     goes_on_from_another_copy(&mut cluster, bystander, false);
+}
+
+/// The reader's member has cached the messages that are lost.
+#[test]
+fn a_stream_continues_with_the_chosen_gap() {
+    for offset_gap in [Some(0), Some(100), None] {
+        let mut cluster = Cluster::ready(5);
+        let mut publisher = cluster.stream("s", &[]);
+        publisher.append(&mut cluster, "s", 0..3);
+        cluster.run(Duration::from_secs(1));
+        let holds = |at: &usize| cluster.member(*at).host().is_some_and(|host| host.is_present(QUEUE));
+        let (with, without): (Vec<usize>, Vec<usize>) = (0..5).partition(holds);
+        let (&[left, first, second], gateway) = (&with[..], without[0]) else { panic!("{with:?}") };
+        let mut waiting = cluster.reader(gateway, ("s", "c"), 100, &[from("first")]);
+        waiting.expect_offsets(&mut cluster, 0..3);
+        cluster.kill(left);
+        cluster.run(Duration::from_secs(3));
+        let mut publisher = cluster.client(first);
+        publisher.confirm_select(&mut cluster);
+        publisher.append(&mut cluster, "s", 3..6);
+        waiting.expect_offsets(&mut cluster, 3..6);
+        [first, second].into_iter().for_each(|at| cluster.kill(at));
+        cluster.restart(left, |_| {});
+        cluster.run(Duration::from_secs(8));
+
+        let plan_hash = Some(plan(&mut cluster, gateway, true).hash());
+        let scope = QueueScope { even_if_away: true, queue: None, offset_gap };
+        assert_eq!(cluster.admin(gateway, AdminAction::RecoverQueues { scope, plan_hash }), Ok(AdminReply::Done));
+        cluster.run(Duration::from_secs(1));
+        let mut reader = cluster.reader(gateway, ("s", "c"), 100, &[from("first")]);
+        reader.expect_offsets(&mut cluster, 0..3);
+        let mut publisher = cluster.client(left);
+        publisher.confirm_select(&mut cluster);
+        publisher.append(&mut cluster, "s", 77..78);
+        let read = reader.read(&mut cluster);
+        assert_eq!(read.body, "77");
+        assert!(offset_gap.map_or(read.offset > 1 << 32, |size| read.offset == 3 + size), "{read:?}");
+    }
 }

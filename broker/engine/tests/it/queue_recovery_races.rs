@@ -14,7 +14,7 @@ const FENCED_AFTER: Duration = Duration::from_millis(3_300);
 /// Requests that the queue continues from the copy that is left, without waiting for the answer.
 fn begin(cluster: &mut Cluster, at: usize) -> AdminRequestId {
     let plan_hash = Some(plan(cluster, at, true).hash());
-    let scope = QueueScope { even_if_away: true, queue: None };
+    let scope = QueueScope { even_if_away: true, queue: None, offset_gap: None };
     cluster.ask(at, AdminAction::RecoverQueues { scope, plan_hash })
 }
 

@@ -36,7 +36,7 @@ fn requests_of_the_admin_api_get_their_replies() {
     assert_eq!(reply(cluster, request_reply_pairs::Policies { kind: PolicyKind::User }), []);
     assert_eq!(reply(cluster, request_reply_pairs::Queues { limit: 9 })[0].name, "q");
     assert!(reply(cluster, request_reply_pairs::Rebalance {}).leaving.is_empty());
-    let scope = QueueScope { even_if_away: false, queue: None };
+    let scope = QueueScope { even_if_away: false, queue: None, offset_gap: None };
     assert!(reply(cluster, request_reply_pairs::PlanQueueRecovery { scope }).groups.is_empty());
     let request = BarrierRequest { id: "monday".into(), hold_seconds: 60, allow_partial: false };
     assert_eq!(reply(cluster, request_reply_pairs::Barrier { request }).manifest.id, "monday");

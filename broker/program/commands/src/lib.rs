@@ -12,6 +12,7 @@ pub mod discard_diverged;
 pub mod inspect_journal;
 pub mod migrate;
 pub mod mosquitto;
+mod offset_gap_option;
 pub mod pre_stop;
 pub mod rabbitmqctl;
 pub mod recovery;

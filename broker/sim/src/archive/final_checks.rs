@@ -105,7 +105,7 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, Violation> 
 ///
 /// # Errors
 /// What does not hold.
-pub(crate) fn earlier_and_last(world: &mut World) -> Result<[SimDisk; 2], Violation> {
+pub(crate) fn earlier_and_last(world: &mut World, promotion: Promotion) -> Result<[SimDisk; 2], Violation> {
     until(world, ARCHIVED_WITHIN_US, "the standby does not have what the cluster has", |world, archived| {
         let point = archived.standbys[0].running.as_ref().and_then(|standby| standby.restore.point());
         has_caught_up(world, archived) && point == archived.checker.head.newest
@@ -119,7 +119,7 @@ pub(crate) fn earlier_and_last(world: &mut World) -> Result<[SimDisk; 2], Violat
     let point = archived.rng.range(first.point, (first.point + last.point) / 2);
     let (earlier, restore) = archived.read(&head, &Target::Point(point))?;
     let standby = archived.standbys[0].running.take().ok_or("the standby does not run")?;
-    for (restore, promotion) in [(restore, None), (standby.restore, Some(Promotion::Failover))] {
+    for (restore, promotion) in [(restore, None), (standby.restore, Some(promotion))] {
         restore.finish(&new_cluster(&mut archived.rng), promotion).map_err(|error| error.to_string())?;
     }
     let last = archived.standbys.remove(0).disk;

@@ -9,13 +9,16 @@
 //! | `fault_plan` | the kinds of runs, and their faults |
 //! | `history_checker` | what clients were told, and the promises that follow from it |
 //! | `backups` | backups under load, and what each must have |
+//! | `deleted_and_restored` | a stream that is deleted under load, created again, and restored in place |
 //!
 //! The clients are `stream_writer`, `stream_reader` and `named_stream_consumer` in [`crate::model_clients`].
 
 pub(crate) mod backups;
+mod deleted_and_restored;
 mod fault_plan;
 pub mod history_checker;
 
+use holdfast_archive::Promotion;
 use holdfast_journal::{InspectionDepth, Journal, JournalConfig, inspect_with_reader};
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_recovery::forced_recovery;
@@ -49,6 +52,11 @@ const SUCCESSOR_SERVES_US: u64 = SECOND_US;
 /// The disk from which another cluster begins, and what that must have.
 type Origin = (SimDisk, RequiredState);
 
+/// How the standby of a run with an archive is promoted.
+pub(crate) fn promotion_of(seed: u64) -> Promotion {
+    if seed % 16 == 8 { Promotion::Switchover } else { Promotion::Failover }
+}
+
 pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, Violation> {
     let kind = Kind::of(seed);
     run::bootstrap(world)?;
@@ -60,19 +68,29 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     run::recover(world, plan)?;
     end(world)?;
     let summary = run::judge(world, plan)?;
+    if matches!(kind, Kind::Backups | Kind::SlowBackups) {
+        deleted_and_restored::play(world, &mut rng.clone().split(1))?;
+    }
+    let is_switchover = kind == Kind::Archive && promotion_of(seed) == Promotion::Switchover;
     if kind == Kind::Archive {
-        let [earlier, last] = crate::archive::earlier_and_last(world)?;
+        let [earlier, last] = crate::archive::earlier_and_last(world, promotion_of(seed))?;
         origins.extend([
             (earlier, RequiredState::default()),
             (last, world.shared_model.borrow().streams.required.clone()),
         ]);
     }
+    // A switchover continues the original, so its readers must not come from a restored cluster.
+    origins.rotate_right(usize::from(is_switchover));
     let mut history = std::mem::take(&mut world.shared_model.borrow_mut().streams);
     let consumed = history.required.seen.len() as u64;
     for (number, (disk, owed)) in (1..).zip(origins) {
+        let end = owed.end(Stream::Kept);
         let successor = history.successor(owed, SUCCESSORS_FROM_MS + u64::from(number) * HOUR_MS);
         history =
             run_successor(disk, successor, plan, number, rng).map_err(|why| format!("successor {number}: {why}"))?;
+        if is_switchover && number == 1 && !history.required.seen.contains_key(&(Stream::Kept, end)) {
+            return Err(Violation(format!("after a switchover, no message has offset {end}")));
+        }
     }
     Ok(Summary { consumed, ..summary })
 }
@@ -133,7 +151,7 @@ pub(crate) fn recovered(disk: &SimDisk, rng: &mut Rng) -> Result<SimDisk, Violat
         let config = JournalConfig { segment_bytes: 64 << 10, nonce: rng.draw(), ..JournalConfig::default() };
         let new = SimDisk::default();
         let (mut journal, _) = Journal::open(new.clone(), config)?;
-        forced_recovery::rebuild(&mut journal, &found, &reader, &plan, rng.draw())?;
+        forced_recovery::rebuild(&mut journal, &found, &reader, &plan, rng.draw(), None)?;
         journal.close()?;
         Ok(new)
     };

@@ -8,7 +8,7 @@
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::field_table::Arguments;
 use crate::ids::QueueId;
-use crate::meta::{Component, Limits, LinkParameter, StreamRestoreCommand, TopicPermission, Vhost};
+use crate::meta::{Component, Limits, LinkParameter, StreamOrigin, StreamRestoreCommand, TopicPermission, Vhost};
 use crate::queue::{RestoredChunk, RestoredDeadLetter, StreamOutline};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -105,6 +105,9 @@ pub enum RestoreStep {
     Chunks { target: RestoreTarget, chunks: Vec<RestoredChunk> },
     /// As `CompleteQueue`, but the stream stays locked until all of that restore is complete.
     CompleteStream { target: RestoreTarget, outline: StreamOutline },
+    /// As `CompleteStream`, but its next record skips only the offsets that this name may have used, or else the number
+    /// of offsets that the user has chosen.
+    CompleteStreamFrom { target: RestoreTarget, outline: StreamOutline, origin: StreamOrigin, gap: Option<u64> },
     /// Pauses the deliveries of a queue that is not complete yet.
     Pause { target: RestoreTarget },
     /// As `Messages`, if some of them were in transit as dead letters. `letters` has these by their messages' numbers.
@@ -143,6 +146,7 @@ codec_enum!(RestoreStep, "restore step" {
     16 => Pause { target },
     17 => MessagesInTransit { target, first, messages, letters },
     18 => Receipts { target, source, numbers },
+    19 => CompleteStreamFrom { target, outline, origin, gap },
 });
 
 /// Format version, the first byte of each encoded step. Other versions are refused.

@@ -151,6 +151,8 @@ pub enum Mutant {
     BacklogEndsWithRun,
     /// After a recovery or a restore, a stream goes on with the next offset that it knows.
     NoJumpAfterRecovery,
+    /// The metadata remember only the end of the last deleted stream of a name.
+    EarlierEndForgotten,
     /// A reader of a stream also takes the commands of an entry that were not applied.
     SkippedCommandsRead,
     /// A pack has empty messages in place of its last ones, and the machine does not compare it with its chunk.

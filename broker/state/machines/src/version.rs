@@ -176,6 +176,9 @@ impl MachineVersion {
     pub const ANCESTORS: MachineVersion = MachineVersion(11);
     /// A lost retained message that is appended replaces its topic's present one.
     pub const LOST_RETAINED: MachineVersion = MachineVersion(11);
+    /// A stream's offsets jump only with its next record. The metadata remember where deleted streams ended, and the gap
+    /// that a user has chosen for a recovery ([`crate::meta::OffsetsCommand`]).
+    pub const OFFSET_GAPS: MachineVersion = MachineVersion(13);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(13);
 }

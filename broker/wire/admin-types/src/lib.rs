@@ -17,6 +17,7 @@ mod health;
 mod live_settings;
 mod membership;
 mod memory_watermark;
+mod offset_gap;
 mod policies;
 mod queues;
 mod raft_groups;
@@ -42,6 +43,7 @@ pub use membership::{
     Bootstrap, ExpectedMember, ExpectedMembers, KnownMembers, Move, MoveState, Rebalance, Replication,
 };
 pub use memory_watermark::{WantedWatermark, Watermark};
+pub use offset_gap::{InvalidOffsetGap, OFFSET_GAP_FEATURE, OffsetGap};
 pub use policies::{ListedPolicy, Policies, Policy};
 pub use queues::{ClosedQueues, Queue, QueueAction, QueueReplica, Queues};
 pub use raft_groups::{Drain, Drained, RaftGroupInfo, RaftGroupList, Replica, StopImpact, Transfer};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Credentials, KnownMember};
+use crate::{Credentials, KnownMember, OffsetGap};
 
 /// Bootstraps the cluster. Repeating it with the same `cluster_id` does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +16,9 @@ pub struct Bootstrap {
     /// How many replicas must have a message on disk before it is confirmed; 0 stands for a majority.
     #[serde(default)]
     pub default_min_in_sync_replicas: u8,
+    /// Only for a restore or a failover. Default: offsets jump.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offset_gap: Option<OffsetGap>,
 }
 
 fn three() -> u8 {

@@ -5,6 +5,8 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, value::RawValue};
 
+use crate::OffsetGap;
+
 /// What a member's disk holds. The JSON has kilobytes for each queue, and only brokers read it. So the operator does
 /// not parse it, which saves memory.
 pub type RawInventory = Box<RawValue>;
@@ -40,6 +42,9 @@ pub struct PartRequest<S> {
     /// 16 hexadecimal digits that distinguish this recovery from others.
     pub nonce: String,
     pub found: S,
+    /// The same for all members. Default: offsets jump.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offset_gap: Option<OffsetGap>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +69,9 @@ pub struct QueueRecovery {
     /// Needed to apply a plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plan_hash: Option<String>,
+    /// Default: offsets jump.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offset_gap: Option<OffsetGap>,
 }
 
 /// The keys are the same as in the plan for a whole cluster.

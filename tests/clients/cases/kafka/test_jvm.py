@@ -100,7 +100,7 @@ class Programs(Case):
         self.start_connector(url)
 
     def test_connect_goes_on_at_a_promoted_standby(self) -> None:
-        """A worker starts only once it has read its topics up to their ends, which lie behind a gap."""
+        """A worker starts only once it has read its topics up to their ends. Its next records lie behind a gap."""
         archive, url = str(self.folder / "archive"), f"http://127.0.0.1:{servers.free_port()}"
         self.address = f"127.0.0.1:{servers.free_port()}"
         environment = {"HOLDFAST_LISTENERS": json.dumps({"kafka": {"listen": self.address}})}

@@ -46,8 +46,12 @@ class Restores(Case):
     def back_up(self) -> None:
         self.finish(self.begin("archive", "backup", self.name))
 
-    def restore(self, new_name: str, name: str = "") -> "subprocess.Popen[str]":
-        return self.begin("restore", "topic", f"--archive={self.archive}", f"--backup={self.name}", f"--topic={name or self.name}", f"--new-name={new_name}")
+    def restore(self, new_name: str, name: str = "", *options: str) -> "subprocess.Popen[str]":
+        names = f"--topic={name or self.name}", f"--new-name={new_name}"
+        return self.begin("restore", "topic", f"--archive={self.archive}", f"--backup={self.name}", *names, *options)
+
+    def end(self, name: str = "") -> int:
+        return int(self.consumer().get_watermark_offsets(TopicPartition(name or self.name, 0), PATIENCE)[1])
 
     def contents(self, name: str, partitions: int = 1) -> list[tuple[Any, ...]]:
         return sorted((it.partition(), it.offset(), it.key(), it.value(), it.timestamp(), it.headers()) for it in self.read(partitions, name))
@@ -91,9 +95,62 @@ class Restores(Case):
         self.assertEqual([self.offset(self.name, 1), self.offset(other, 0)], [4, 2])
         self.assertEqual(done(self.admin.describe_configs([ConfigResource("topic", self.name)]))["retention.ms"].value, "-1")
         self.assertEqual(self.consumer().offsets_for_times([TopicPartition(self.name, 1, 1005)], PATIENCE)[0].offset, 2)
-        self.assertTrue(all(it.offset() > 1 << 32 for it in self.produce({"value": "new", "partition": index} for index in range(3))))
+        new = self.produce({"value": "new", "partition": index} for index in range(3))
+        self.assertEqual({it.partition(): it.offset() for it in new}, {0: 10, 1: 12, 2: 0})
+
+    def test_a_restored_topic_continues_at_the_highest_end_that_its_name_has_had(self) -> None:
+        self.create()
+        self.produce([{"value": "kept"}] * 3)
+        self.back_up()
+        self.produce([{"value": "lost"}] * 7)
+        done(self.admin.delete_topics([self.name]))
+        self.create()
+        self.produce([{"value": "of a client that has created it again"}])
+        for _ in range(2):  # The second time, the gap is still pending.
+            done(self.admin.delete_topics([self.name]))
+            self.finish(self.restore(self.name))
+        self.assertEqual(self.end(), 3)
         # A consumer that had read beyond the recovery point skips nothing.
-        self.assertEqual([it.value() for it in self.read(3, offset=12, auto_offset_reset="error")], [b"new"] * 3)
+        consumer = self.consumer(auto_offset_reset="error")
+        consumer.assign([TopicPartition(self.name, 0, 10)])
+        self.assertIsNone(consumer.poll(1))
+        self.assertEqual(self.produce([{"value": "new"}])[0].offset(), 10)
+        self.assertEqual(consumer.poll(PATIENCE).value(), b"new")
+
+        self.finish(self.restore(self.copy))
+        self.name = self.copy
+        self.assertEqual(self.produce([{"value": "new"}])[0].offset(), 3)
+
+    def test_the_gap_of_a_restore_can_be_chosen(self) -> None:
+        self.create()
+        self.produce([{"value": "kept"}] * 3)
+        self.commit(self.name, 0, 8)
+        self.back_up()
+        self.produce([{"value": "lost"}] * 7)
+        self.assertIn("no offset gap", self.finish(self.restore(self.name, "", "--offset-gap=1000000000000001"), 2))
+        for gap in 0, 100:
+            done(self.admin.delete_topics([self.name]))
+            self.assertIn("reset checkpoints", self.finish(self.restore(self.name, "", f"--offset-gap={gap}")))
+            self.assertEqual((self.end(), self.offset(self.name, 0)), (3, 3))
+            self.assertEqual(self.produce([{"value": "new"}])[0].offset(), 3 + gap)
+            self.commit(self.name, 0, 4 + gap)
+            self.assertEqual(self.offset(self.name, 0), 4 + gap)
+
+    def test_a_copy_does_not_end_with_the_records_of_an_open_transaction(self) -> None:
+        """Applications wait until their position is the end offset."""
+        self.create()
+        self.produce([{"value": "kept"}])
+        producer = self.transactional("open")
+        producer.begin_transaction()
+        producer.produce(self.name, "open")
+        self.assertEqual(producer.flush(PATIENCE), 0)
+        self.back_up()
+        producer.abort_transaction(PATIENCE)
+        self.assertIn("with 1 message", self.finish(self.restore(self.copy)))
+        consumer, partition = self.consumer(), TopicPartition(self.copy, 0, 0)
+        consumer.assign([partition])
+        self.assertEqual((consumer.poll(PATIENCE).value(), self.end(self.copy)), (b"kept", 3))
+        until("the end", lambda: consumer.poll(0.1) is None and consumer.position([partition])[0].offset == 3)
 
     def test_the_error_says_that_a_consumer_may_have_created_the_topic_again(self) -> None:
         self.create()

@@ -35,7 +35,8 @@ pub enum RebuildError {
 }
 
 /// Writes a member's part of the plan into the new `journal`: its identity in the new epoch, and each group that
-/// continues from this disk's copy. `nonce` must be the same for all parts.
+/// continues from this disk's copy. `nonce` must be the same for all parts, and so must `offset_gap`, the number of
+/// offsets that streams skip instead of a jump.
 ///
 /// # Errors
 /// If this fails, `journal` must not be used.
@@ -45,6 +46,7 @@ pub fn rebuild<F: FileSystem, R: EntryReader>(
     reader: &R,
     plan: &Plan,
     nonce: u64,
+    offset_gap: Option<u64>,
 ) -> Result<(), RebuildError> {
     let mut identity = Identity::decode(found.identity.as_ref().ok_or(RebuildError::Blank)?)?;
     let own = identity.membership.as_mut().ok_or(RebuildError::Blank)?;
@@ -59,7 +61,7 @@ pub fn rebuild<F: FileSystem, R: EntryReader>(
     identity.forgetful = false;
     identity.diverged.clear();
     write(journal, vec![Op::Identity(identity.encode().into())])?;
-    let part = Part { plan, nonce, me, incarnations: plan.next_incarnations() };
+    let part = Part { plan, nonce, offset_gap, me, incarnations: plan.next_incarnations() };
     let here = plan.groups.iter().filter(|group| group.source == me.0 && group.outcome != Outcome::Deleted);
     for (group, position) in here.filter_map(|group| Some((group, group.position?))) {
         part.carry_over(journal, found, reader, group, position)?;
@@ -70,6 +72,7 @@ pub fn rebuild<F: FileSystem, R: EntryReader>(
 struct Part<'a> {
     plan: &'a Plan,
     nonce: u64,
+    offset_gap: Option<u64>,
     me: MemberId,
     /// The counter of each group's next incarnation.
     incarnations: BTreeMap<RaftGroupId, u32>,
@@ -90,7 +93,8 @@ impl Part<'_> {
         };
         let recovered = found.groups.iter().find(|recovered| is_it(&recovered.key));
         let recovered = recovered.ok_or_else(|| unusable("it is not there".into()))?;
-        let tail = if group.may_lose() { Tail::Doubtful } else { Tail::Sure };
+        // Messages in doubtful entries get their offsets after a jump.
+        let tail = if group.may_lose() && self.offset_gap.is_none() { Tail::Doubtful } else { Tail::Sure };
         let (mut copy, loss) =
             RaftGroupCopy::salvage(recovered, reader, tail).map_err(|error| unusable(error.to_string()))?;
         let planned = group.copies.iter().find(|copy| copy.member == self.me.0).and_then(FoundCopy::unreadable);
@@ -105,7 +109,10 @@ impl Part<'_> {
             return Err(RebuildError::Changed { group: group.group, found: ends, planned });
         }
         match &mut copy.machine {
-            AnyMachine::Meta(machine) => machine.recover(&self.plan.recovery(self.nonce)),
+            AnyMachine::Meta(machine) => {
+                machine.recover(&self.plan.recovery(self.nonce));
+                self.offset_gap.into_iter().for_each(|size| machine.choose_offset_gap(size));
+            }
             AnyMachine::Queue(machine) => {
                 let incarnation = group.next_incarnation(self.nonce).counter;
                 *machine = std::mem::take(machine).in_incarnation(incarnation).among_incarnations(&self.incarnations);

@@ -246,6 +246,7 @@ impl<T: FileSystem> Builder<'_, T> {
         let wanted = new.restoration(groups);
         let refused = |refusal: holdfast_machines::meta::Refusal| RestoreError::Backup(refusal.text);
         let rebootstrapped = machine.rebootstrap(&wanted).map_err(refused)?;
+        new.offset_gap.into_iter().for_each(|size| machine.choose_offset_gap(size));
         self.bootstrap_member = rebootstrapped.bootstrap_member;
         self.restored.abandoned = rebootstrapped.abandoned.iter().map(|group| group.0).collect();
         self.done.extend(&self.restored.abandoned);
@@ -314,6 +315,7 @@ impl NewCluster {
             nonce: self.nonce,
             groups,
             is_successor: false,
+            is_lossless: false,
         }
     }
 

@@ -68,6 +68,8 @@ pub struct NewCluster {
     pub user: Option<NewUser>,
     /// A random number for this restore.
     pub nonce: u64,
+    /// How many offsets the streams skip, instead of a jump. A switchover ignores it.
+    pub offset_gap: Option<u64>,
 }
 
 /// Why the new cluster could not be created. Anything that was written must not be used.

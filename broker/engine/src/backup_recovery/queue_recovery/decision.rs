@@ -170,7 +170,8 @@ impl QueueRecovery {
             return decline(&decision.requesters, &groups_of(&decision.incarnations), &mut cluster.network, cx);
         }
         let Some(meta) = cluster.metadata() else { return };
-        let plan = QueuePlan::make(meta, &inventory.found, &QueueScope { even_if_away: true, queue: None });
+        let plan =
+            QueuePlan::make(meta, &inventory.found, &QueueScope { even_if_away: true, queue: None, offset_gap: None });
         let planned: BTreeMap<u64, NextIncarnation> =
             plan.groups.iter().map(|group| (group.group, group.next_incarnation(nonce))).collect();
         let is_as_planned = |incarnation: &NextIncarnation| {

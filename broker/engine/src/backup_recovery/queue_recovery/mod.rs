@@ -27,10 +27,10 @@ mod quorum_checks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_machines::AnyMachine;
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
-use holdfast_machines::meta::NextIncarnation;
+use holdfast_machines::meta::{MetaCommand, NextIncarnation, OffsetsCommand};
 use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{AnyMachine, Machine, MachineVersion};
 use holdfast_replica::Role;
 
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
@@ -40,6 +40,7 @@ use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::metadata::freshness_leases::first_round;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::pending_admin_requests::need_metadata;
+use crate::command_waiters::Waiter;
 use crate::cx::Cx;
 use crate::io::{AdminRequestId, Severity};
 use crate::peer_protocol::raft_group_ids::GroupIncarnation;
@@ -132,6 +133,11 @@ impl QueueRecovery {
         cx: &mut Cx,
     ) -> Result<(), AdminError> {
         need_metadata(cluster.metadata())?;
+        let is_too_old = cluster.metadata().is_some_and(|meta| meta.version() < MachineVersion::OFFSET_GAPS);
+        if scope.offset_gap.is_some() && is_too_old {
+            let error = "the gap in offsets can be chosen once all members run this release";
+            return Err(refused(AdminErrorKind::Conflict, error, "finish the upgrade first, or leave the option out"));
+        }
         if !cluster.lease_fresh(cx) {
             let hint = "if the cluster has lost the majority of its members, recover it as a whole";
             let error = "this member is not in touch with a majority of the metadata's members";
@@ -287,6 +293,12 @@ impl QueueRecovery {
             return Err(refused(AdminErrorKind::Conflict, error, "nothing was changed"));
         }
         let incarnations = cx.incarnations_of(plan.groups.iter());
+        if let Some(size) = scope.offset_gap {
+            // The decision takes longer than this command. Should it not, the offsets jump.
+            let incarnations = incarnations.iter().map(|it| (it.group, it.incarnation())).collect();
+            let command = OffsetsCommand::ChooseGap { incarnations, size };
+            cluster.ask_metadata(MetaCommand::Offsets { command }, Waiter::Nobody);
+        }
         self.begin_incarnations_for(request, incarnations, cluster, cx);
         Ok(())
     }
@@ -334,7 +346,7 @@ impl QueueRecovery {
         let Some(meta) = cluster.metadata().filter(|_| silent_in(inventory, cluster.member_view()).is_none()) else {
             return;
         };
-        let scope = QueueScope { even_if_away: true, queue: None };
+        let scope = QueueScope { even_if_away: true, queue: None, offset_gap: None };
         let plan = QueuePlan::make(meta, &inventory.found, &scope);
         let timeout = |group: &RaftGroupRecoveryPlan| match group.heals {
             true => Some(HEALS_AFTER),

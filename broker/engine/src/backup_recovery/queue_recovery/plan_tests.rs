@@ -83,7 +83,7 @@ fn found(copies: &[(u64, Option<CopyReport>)]) -> ReportedCopies {
 }
 
 fn plan(meta: &MetaMachine, found: &ReportedCopies, even_if_away: bool) -> QueuePlan {
-    QueuePlan::make(meta, found, &QueueScope { even_if_away, queue: None })
+    QueuePlan::make(meta, found, &QueueScope { even_if_away, queue: None, offset_gap: None })
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn a_queue_with_absent_members_is_recovered_only_on_request() {
     let forced = plan(&meta, &found, true);
     assert!(forced.groups[0].may_return);
     assert_ne!(waits.hash(), forced.hash());
-    let other = QueueScope { even_if_away: true, queue: Some(("/".into(), "other".into())) };
+    let other = QueueScope { even_if_away: true, queue: Some(("/".into(), "other".into())), offset_gap: None };
     assert!(QueuePlan::make(&meta, &found, &other).groups.is_empty());
 }
 

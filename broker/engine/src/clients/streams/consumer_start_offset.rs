@@ -173,11 +173,13 @@ impl StreamSource {
 
     pub(super) fn tick_watched_streams(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         for (stream, feed) in &mut self.watched {
-            // A forced recovery continues from a replica that may have removed less.
+            // A forced recovery continues from a replica that may have removed less, and may end earlier. The new
+            // leader is asked at once.
             if let Some(group) = cluster.metadata().and_then(|meta| meta.group(stream.group))
                 && feed.incarnation.replace(group.incarnation).is_some_and(|known| known != group.incarnation)
             {
-                feed.removed = Removed::default();
+                (feed.removed, feed.end, feed.asked) = Default::default();
+                self.cache.forget(*stream);
             }
             let is_understood = cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::TOLD_REMOVALS);
             let removed = if is_understood { feed.removed } else { Removed::default() };

@@ -136,6 +136,12 @@ impl Cache {
         }
     }
 
+    /// Called when the stream may give its offsets to other messages.
+    pub(super) fn forget(&mut self, stream: StreamId) {
+        self.kept.retain(|place, _| place.stream != stream);
+        self.bytes = self.kept.values().map(|kept| kept.bytes).sum();
+    }
+
     /// Drops the stretches in which no reader stands, unless they were read ahead. `cursors` has the stream and the next
     /// offset of each reader.
     pub(super) fn tick(&mut self, cursors: impl Iterator<Item = (StreamId, u64)>, cx: &Cx) {

@@ -74,6 +74,7 @@ fn new_cluster(members: usize) -> NewCluster {
         defaults: Some((members as u32, 0)),
         user: None,
         nonce: 0,
+        offset_gap: None,
     }
 }
 

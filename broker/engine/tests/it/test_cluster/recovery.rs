@@ -43,7 +43,7 @@ pub fn recover(
     even_if_away: bool,
     plan_hash: Option<String>,
 ) -> Result<AdminReply, AdminError> {
-    let scope = QueueScope { even_if_away, queue: None };
+    let scope = QueueScope { even_if_away, queue: None, offset_gap: None };
     cluster.admin(at, AdminAction::RecoverQueues { scope, plan_hash })
 }
 

@@ -23,6 +23,7 @@ use super::work_dir::WorkDir;
 use crate::backup::dead_letter_sources::DeadLetterSources;
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
 use crate::backup::restore_into_running_cluster::{Scope, SourceArgs, vhost_of};
+use crate::backup::restored_offsets::RestoredOffsets;
 use crate::backup::select_streams_to_restore::{self, SkippedStreams};
 use crate::backup::stream_restore::{self, StreamRestorer};
 use crate::cluster_client::small_runtime;
@@ -86,6 +87,8 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
         SkippedStreams::remove_exchanges(&mut content, &meta, scope.vhost);
     }
     select_streams_to_restore::check(&layout, &meta)?;
+    let offsets = RestoredOffsets::of(meta.history().unwrap_or_default(), args, scope, &mut loader);
+    let offsets = (!layout.streams.is_empty()).then(|| runtime.block_on(offsets)).transpose()?;
     let is_topic = scope.queue.is_some() && !layout.streams.is_empty();
     let wanted = if is_topic { Vec::new() } else { wanted(&meta, scope, &source)? };
     let kafka_groups = meta.consumer_groups_queue(scope.vhost).filter(|_| !layout.streams.is_empty());
@@ -110,7 +113,9 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     // The successor has the links already.
     let links = Some(&meta).filter(|_| claimed.is_none());
     runtime.block_on(send_queues(&mut loader, scope, &id, &content, links, queues))?;
-    runtime.block_on(read.send_streams(&mut loader, scope.target(&id), layout, kafka_groups, &meta))?;
+    if let Some(offsets) = offsets {
+        runtime.block_on(read.send_streams(&mut loader, scope.target(&id), layout, offsets, kafka_groups, &meta))?;
+    }
     if scope.queue.is_none() {
         runtime.block_on(loader.complete_vhost(scope.target(&id), content, &meta, scope.vhost))?;
     }
@@ -280,22 +285,20 @@ impl LoadedRaftGroups {
         loader: &mut RestoreClient,
         target: RestoreTarget,
         layout: StreamLayout,
+        offsets: RestoredOffsets,
         kafka_groups: Option<QueueId>,
         meta: &MetaMachine,
     ) -> Result<(), Failure> {
         let count = layout.streams.len();
-        if count == 0 {
-            return Ok(());
-        }
         let source = |id: QueueId| Some((self.groups.get(&group_of(meta, id)?)?, id));
         stream_restore::begin(loader, &target, layout).await?;
-        let mut loader = StreamRestorer::join(loader, target, count).await?;
+        let mut loader = StreamRestorer::join(loader, target, count, offsets).await?;
         loader.restore_consumer_groups(kafka_groups.and_then(source)).await?;
         loader.wait_for_consumer_groups().await?;
         for (name, original) in loader.streams() {
             match source(original) {
                 Some((group, original)) => loader.restore_stream(&name, group, original, &self.reader).await?,
-                None => loader.restore_empty(&name).await?,
+                None => loader.restore_empty(&name, original).await?,
             }
         }
         loader.complete().await

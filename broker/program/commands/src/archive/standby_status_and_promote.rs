@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use holdfast_admin::{
     ApplySourceRequest, Bootstrap, Credentials, ExpectedMember, Promotion, SourceOrder, SourceProblem, SourceProgress,
     SourceStage, Until, calls,
@@ -19,6 +19,7 @@ use super::{print, queues_text, reported_point_text};
 use crate::backup::restore::{Format, parse_member};
 use crate::backup::restore_push::AccessArgs;
 use crate::cluster_client::{ClusterClient, small_runtime};
+use crate::offset_gap_option::OffsetGapArgs;
 
 /// A promoted member answers only for a moment before its process ends.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -57,6 +58,8 @@ pub struct StatusArgs {
 
 /// `standby promote`.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("lossy").args(["failover", "forced_failover"]))]
+#[command(mut_arg("offset_gap", |arg| arg.requires("lossy")))]
 pub struct PromoteArgs {
     /// Do not wait for the primary: continue from the last archived point. The last seconds are lost, and the primary
     /// rejects clients once it reaches the bucket.
@@ -69,6 +72,8 @@ pub struct PromoteArgs {
     /// Accept a failover to a point at which queues are behind.
     #[arg(long)]
     allow_partial: bool,
+    #[command(flatten)]
+    gap: OffsetGapArgs,
     /// The id of the new cluster: a unique string, and `clusterId` if its configuration has one.
     #[arg(long, value_name = "ID")]
     cluster_id: String,
@@ -164,6 +169,7 @@ fn request(args: &PromoteArgs) -> ApplySourceRequest {
         user: Credentials { name: String::new(), password: String::new() },
         default_replication_factor: 0,
         default_min_in_sync_replicas: 0,
+        offset_gap: args.gap.with_warning(),
     };
     let (name, allow_partial) = (args.cluster_id.clone(), args.allow_partial);
     ApplySourceRequest { bootstrap, promotion: Some(promotion), name, allow_partial }

@@ -6,6 +6,7 @@ pub(crate) mod restore_client;
 mod restore_from_files;
 pub(crate) mod restore_into_running_cluster;
 pub(crate) mod restore_push;
+pub(crate) mod restored_offsets;
 pub(crate) mod select_streams_to_restore;
 mod source_options;
 pub(crate) mod stream_restore;

@@ -31,6 +31,7 @@ use crate::backup::restore_into_running_cluster::{
 use crate::backup::restore_push::{PushArgs, push};
 use crate::backup::source_options::OriginArgs;
 use crate::cluster_client::small_runtime;
+use crate::offset_gap_option::OffsetGapArgs;
 
 /// The subcommands of `restore`.
 #[derive(Debug, Subcommand)]
@@ -77,6 +78,8 @@ pub struct BuildArgs {
     /// Another member that will join with an empty directory.
     #[arg(long = "member", value_name = "NAME=HOST:PORT[,ZONE]", value_parser = parse_member)]
     members: Vec<ExpectedMember>,
+    #[command(flatten)]
+    gap: OffsetGapArgs,
     /// The output format.
     #[arg(long, value_enum, default_value_t = Format::Text)]
     output: Format,
@@ -163,6 +166,7 @@ fn new_cluster(args: &BuildArgs) -> Result<(DataDir, NewCluster), Failure> {
         defaults: None,
         user: None,
         nonce: random_u64().map_err(drawn)?,
+        offset_gap: args.gap.with_warning().map(|gap| gap.size()),
     };
     Ok((dir, new))
 }

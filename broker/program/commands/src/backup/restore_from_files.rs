@@ -8,7 +8,7 @@ use holdfast_engine::backup::{GroupEntry, Manifest, QueueEntry};
 use holdfast_journal::RealFileSystem;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget};
-use holdfast_machines::meta::{InternalQueue, MetaMachine, Placement, StreamLayout};
+use holdfast_machines::meta::{History, InternalQueue, MetaMachine, Placement, StreamLayout};
 use holdfast_machines::queue::DeadLetterNumbering;
 use holdfast_recovery::restore::{HoldCopy, OpenCopy, RestoreError, some_queues, usable};
 use holdfast_server::backup::open_backup_files::{hold_in, member_of};
@@ -17,6 +17,7 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use crate::backup::dead_letter_sources::DeadLetterSources;
 use crate::backup::restore_client::{RestoreClient, refuse_incomplete};
 use crate::backup::restore_into_running_cluster::{Scope, SourceArgs, vhost_of};
+use crate::backup::restored_offsets::RestoredOffsets;
 use crate::backup::select_streams_to_restore::{self, SkippedStreams};
 use crate::backup::stream_restore::{self, StreamRestorer};
 
@@ -47,6 +48,11 @@ pub async fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure
         return Err(Failure::new(ExitKind::Data, problem, format!("it has {}", some_queues(&manifest))));
     }
     let left_out = SkippedStreams::of(streams.clone(), args, scope, &mut loader).await?;
+    let history = History { cluster_id: manifest.cluster_id.clone(), epoch: manifest.cluster_epoch };
+    let offsets = match !streams.is_empty() && left_out.is_none() {
+        true => Some(RestoredOffsets::of(history, args, scope, &mut loader).await?),
+        false => None,
+    };
     let of_vhost = metadata.as_ref().filter(|_| scope.queue.is_none());
     let mut content = of_vhost.map(|meta| vhost_of(meta, scope.vhost, &source)).transpose()?;
     if let Some((content, meta)) = content.as_mut().zip(of_vhost) {
@@ -62,9 +68,9 @@ pub async fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure
     if scope.queue.is_none() {
         loader.keep_in_transit(copies.dead_letter_sources(&wanted)).await?;
     }
-    if !streams.is_empty() && left_out.is_none() {
+    if let Some(offsets) = offsets {
         stream_restore::begin(&mut loader, &scope.target(&id), layout.unwrap_or_default()).await?;
-        let streams = StreamRestorer::join(&mut loader, scope.target(&id), streams.len()).await?;
+        let streams = StreamRestorer::join(&mut loader, scope.target(&id), streams.len(), offsets).await?;
         copies.restore_streams(streams, &listed, metadata.as_ref()).await?;
     }
     copies.restore_messages(&mut loader, &wanted).await?;
@@ -256,7 +262,7 @@ impl HoldCopies {
                     let group = copy.group(group).map_err(damaged)?;
                     loader.restore_stream(&name, &group, original, copy.reader()).await?;
                 }
-                None if metadata.is_some() => loader.restore_empty(&name).await?,
+                None if metadata.is_some() => loader.restore_empty(&name, original).await?,
                 None => {}
             }
         }

@@ -19,6 +19,7 @@ use crate::backup::restore_client::RestoreClient;
 use crate::backup::restore_from_files;
 use crate::backup::source_options::OriginArgs;
 use crate::cluster_client::{ClusterArgs, small_runtime};
+use crate::offset_gap_option::OffsetGapArgs;
 
 /// With these, the copy of a single queue would empty itself, and send old dead letters to the queues in use.
 const NOT_FOR_A_COPY: [&str; 5] =
@@ -48,6 +49,8 @@ pub struct SourceArgs {
     /// point. Default: made from the backup, the name in the backup and the new name.
     #[arg(long, value_name = "NAME")]
     pub id: Option<String>,
+    #[command(flatten)]
+    pub gap: OffsetGapArgs,
     #[command(flatten)]
     pub cluster: ClusterArgs,
     /// The format of the result.

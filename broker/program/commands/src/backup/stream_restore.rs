@@ -14,11 +14,14 @@ use holdfast_machines::codec::{Codec, Message};
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredOffset};
 use holdfast_machines::meta::{StreamLayout, StreamRestoreCommand};
-use holdfast_machines::queue::{StreamDamage, StreamMessage, StreamOutline};
+use holdfast_machines::queue::{
+    Decision, Pack, RestoredChunk, Stream, StreamDamage, StreamMessage, StreamOutline, TransactionId,
+};
 use holdfast_recovery::restore::{ArchivedGroup, RestoreError};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use crate::backup::restore_client::{QueueSize, RestoreClient, unreadable};
+use crate::backup::restored_offsets::RestoredOffsets;
 
 /// Approximate size of the chunks in one step.
 const STEP_BYTES: usize = 2 << 20;
@@ -31,6 +34,7 @@ pub struct StreamRestorer<'a> {
     loader: &'a mut RestoreClient,
     target: RestoreTarget,
     progress: StreamsProgress,
+    offsets: RestoredOffsets,
 }
 
 /// Creates the streams, which locks their names.
@@ -52,11 +56,27 @@ fn unreadable_groups(error: impl std::fmt::Display) -> Failure {
     Failure::new(ExitKind::Data, format!("Kafka's consumer groups cannot be read: {error}"), "use another backup")
 }
 
+/// The abort marker of an open transaction whose records are the stream's last ones. The copy lacks these records, and
+/// some applications would wait for ever to reach its end.
+fn closing_marker(stream: &Stream, committed: &BTreeSet<TransactionId>) -> Option<RestoredChunk> {
+    let (offset, summary) = (stream.outline_without_gap().next_offset, stream.summary());
+    let open = stream.open_transactions().find(|it| it.end() == offset && !committed.contains(&it.id))?;
+    let arrived_ms = summary.newest_ms?;
+    let message = Message::of_batch(Builder::marker(open.id.producer, open.epoch, Decision::Abort, arrived_ms as i64));
+    let pack = Pack::of(&[StreamMessage { offset, arrived_ms, message }]);
+    Some(RestoredChunk { position: summary.messages, floor: stream.floor(), pack })
+}
+
 impl<'a> StreamRestorer<'a> {
     /// Waits until this command or another has begun with that many streams.
-    pub async fn join(loader: &'a mut RestoreClient, target: RestoreTarget, streams: usize) -> Result<Self, Failure> {
+    pub async fn join(
+        loader: &'a mut RestoreClient,
+        target: RestoreTarget,
+        streams: usize,
+        offsets: RestoredOffsets,
+    ) -> Result<Self, Failure> {
         let progress = loader.wait_for_streams(&target, |it| it.streams.len() >= streams).await?;
-        Ok(Self { loader, target, progress })
+        Ok(Self { loader, target, progress, offsets })
     }
 
     /// The new name of each stream, and its id in the backup.
@@ -107,9 +127,9 @@ impl<'a> StreamRestorer<'a> {
     }
 
     /// Completes a stream that was declared so shortly before the backup that its group does not have it.
-    pub async fn restore_empty(&mut self, name: &str) -> Result<(), Failure> {
+    pub async fn restore_empty(&mut self, name: &str, original: QueueId) -> Result<(), Failure> {
         let target = self.target_of(name);
-        let last = RestoreStep::CompleteStream { target: target.clone(), outline: StreamOutline::default() };
+        let last = self.offsets.completion(target.clone(), original, StreamOutline::default());
         self.loader.send_all(&target, QueueSize::default(), |_| Ok(last.clone()), last.clone()).await
     }
 
@@ -122,12 +142,13 @@ impl<'a> StreamRestorer<'a> {
         original: QueueId,
         reader: &impl EntryReader,
     ) -> Result<(), Failure> {
-        let Some(stream) = group.machine.stream(original) else { return self.restore_empty(name).await };
-        let (target, outline) = (self.target_of(name), stream.outline());
+        let Some(stream) = group.machine.stream(original) else { return self.restore_empty(name, original).await };
+        let target = self.target_of(name);
         self.loader.send_receipts(&target, &group.machine.dead_letter_receipts(original)).await?;
         let read = |index| Ok(reader.read(*group.places.get(&index).ok_or("it is not there")?)?);
         let committed = self.progress.decisions.clone().map(|bytes| Codec::from_bytes(&bytes.into())).transpose();
-        let hidden = stream.hidden(&committed.map_err(unreadable_groups)?.unwrap_or_default());
+        let committed = committed.map_err(unreadable_groups)?.unwrap_or_default();
+        let (hidden, marker) = (stream.hidden(&committed), closing_marker(stream, &committed));
         let rewrite = |one: &mut StreamMessage| {
             if hidden.has(one) {
                 one.message = Message::of_batch(Builder::empty(one.message.offsets()));
@@ -141,7 +162,7 @@ impl<'a> StreamRestorer<'a> {
         let messages = stream.count_records(&hidden, read).map_err(damaged).map_err(unreadable)?;
         let next = |position| {
             let (mut lacking, mut chunks, mut bytes) =
-                (stream.chunks_to_restore(position, read, rewrite), Vec::new(), 0);
+                (stream.chunks_to_restore(position, read, rewrite).chain(marker.clone().map(Ok)), Vec::new(), 0);
             while bytes < STEP_BYTES
                 && let Some(chunk) = lacking.next()
             {
@@ -152,8 +173,12 @@ impl<'a> StreamRestorer<'a> {
             }
             Ok(RestoreStep::Chunks { target: target.clone(), chunks })
         };
-        let last = RestoreStep::CompleteStream { target: target.clone(), outline };
-        self.loader.send_all(&target, QueueSize { positions: stream.messages(), messages }, next, last).await
+        let outline = stream.outline_without_gap();
+        let positions = outline.messages + u64::from(marker.is_some());
+        let next_offset = outline.next_offset + u64::from(marker.is_some());
+        let outline = StreamOutline { messages: positions, next_offset, ..outline };
+        let last = self.offsets.completion(target.clone(), original, outline);
+        self.loader.send_all(&target, QueueSize { positions, messages }, next, last).await
     }
 
     /// Waits for the streams that other commands bring.

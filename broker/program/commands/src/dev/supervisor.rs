@@ -365,6 +365,7 @@ async fn bootstrap(layout: &Layout, clients: &[AdminClient], is_blank: bool, unt
         user: Credentials { name: "guest".into(), password: "guest".into() },
         default_replication_factor: layout.members.len().min(3) as u8,
         default_min_in_sync_replicas: 0,
+        offset_gap: None,
     };
     loop {
         match clients[0].request(calls::FoundCluster { body: body.clone() }, CALL).await {

@@ -7,6 +7,7 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
+use holdfast_admin::OffsetGap;
 use holdfast_recovery::forced_recovery::{FoundCopy, GroupPlan, Outcome, Plan, PlanError, QueueInventory, Role};
 use holdfast_server::clock_and_randomness::{random_u64, utc};
 use holdfast_server::config::utf8_utf16_decoding;
@@ -15,6 +16,7 @@ use holdfast_server::quorum_loss_recovery::force_recover_data_dirs::{DirInventor
 use holdfast_server::quorum_loss_recovery::forced_recovery_plan::{HashedPlan, nonce_of};
 use serde_json::{Value, json};
 
+use crate::offset_gap_option::OffsetGapArgs;
 use crate::recovery::queues::{RecoverQueuesCommand, recover_queues};
 
 /// The subcommands of `recover`.
@@ -39,6 +41,8 @@ pub enum RecoverCommand {
         /// plan if some of its disks are elsewhere, so that the command uses the same number in all places.
         #[arg(long, value_name = "HEX", value_parser = parse_hex)]
         nonce: Option<u64>,
+        #[command(flatten)]
+        gap: OffsetGapArgs,
     },
     /// Recover single queues without quorum in a running cluster.
     Queues {
@@ -89,9 +93,9 @@ pub fn recover(command: &RecoverCommand) -> Result<bool, Failure> {
             }
             Ok(!planned.made.plan.is_needed)
         }
-        RecoverCommand::Apply { args, plan_hash, nonce } => {
+        RecoverCommand::Apply { args, plan_hash, nonce, gap } => {
             let planned = Planned::make(args, Some(plan_hash))?;
-            let applied = planned.apply(plan_hash, *nonce)?;
+            let applied = planned.apply(plan_hash, *nonce, gap.with_warning())?;
             match args.output {
                 Format::Json => println!("{:#}", applied.as_json(&planned)),
                 Format::Text => print!("{}", applied.as_text(&planned)),
@@ -149,7 +153,7 @@ impl Planned {
         self.made.plan.parts().any(|uuid| uuid == dir.dir_inventory.survey.uuid)
     }
 
-    fn apply(&self, plan_hash: &str, nonce: Option<u64>) -> Result<Applied, Failure> {
+    fn apply(&self, plan_hash: &str, nonce: Option<u64>, gap: Option<OffsetGap>) -> Result<Applied, Failure> {
         let HashedPlan { plan, hash, .. } = &self.made;
         if hash != plan_hash {
             return Err(Failure::new(
@@ -169,7 +173,7 @@ impl Planned {
         // The disk with the metadata comes last. Without the metadata, nothing can be served in the new epoch, so
         // nothing is served before all other parts are done.
         todo.sort_by_key(|dir| dir.dir_inventory.survey.member == plan.metadata().source);
-        let dirs = self.prepare(&todo, nonce)?;
+        let dirs = self.prepare(&todo, nonce, gap)?;
         for (dir, side_journal) in todo.iter().zip(&dirs) {
             if let Some(side_journal) = side_journal {
                 dir.exchange(side_journal)?;
@@ -182,8 +186,13 @@ impl Planned {
     /// Builds all new journals before the first one replaces an old one. A lack of space, for example, is thus found
     /// before anything is changed. Returns the path of each new journal, or `None` for a directory that an earlier
     /// attempt has already recovered.
-    fn prepare(&self, dirs: &[&StoppedDir], nonce: u64) -> Result<Vec<Option<PathBuf>>, Failure> {
-        let record = self.made.record(nonce);
+    fn prepare(
+        &self,
+        dirs: &[&StoppedDir],
+        nonce: u64,
+        gap: Option<OffsetGap>,
+    ) -> Result<Vec<Option<PathBuf>>, Failure> {
+        let record = self.made.record(nonce, gap);
         let mut prepared: Vec<Option<PathBuf>> = Vec::new();
         for dir in dirs {
             let side_journal = match dir.dir_inventory.made_by(&self.made.begun_as) {

@@ -15,6 +15,7 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 
 use crate::backup::restore_push::{AccessArgs, admin_address};
+use crate::offset_gap_option::OffsetGapArgs;
 use crate::recovery::cluster::Format;
 
 /// How long the command waits for an answer. A member answers within ten seconds.
@@ -34,6 +35,8 @@ pub enum RecoverQueuesCommand {
         /// changed.
         #[arg(long, value_name = "HASH")]
         plan_hash: String,
+        #[command(flatten)]
+        gap: OffsetGapArgs,
     },
 }
 
@@ -76,8 +79,9 @@ pub fn recover_queues(command: &RecoverQueuesCommand) -> Result<bool, Failure> {
             }
             Ok(!answer.needed)
         }
-        RecoverQueuesCommand::Apply { args, plan_hash } => {
-            let body = QueueRecovery { plan_hash: Some(plan_hash.clone()), ..args.body() };
+        RecoverQueuesCommand::Apply { args, plan_hash, gap } => {
+            let body =
+                QueueRecovery { plan_hash: Some(plan_hash.clone()), offset_gap: gap.with_warning(), ..args.body() };
             runtime.block_on(args.ask(calls::ApplyQueueRecovery { body }))?;
             match args.output {
                 Format::Json => println!("{:#}", json!({ "planHash": plan_hash })),
@@ -91,7 +95,12 @@ pub fn recover_queues(command: &RecoverQueuesCommand) -> Result<bool, Failure> {
 impl QueuesArgs {
     fn body(&self) -> QueueRecovery {
         let (queue, even_if_away) = (self.queue.clone(), self.even_if_away);
-        QueueRecovery { vhost: queue.as_ref().map(|_| self.vhost.clone()), queue, even_if_away, plan_hash: None }
+        QueueRecovery {
+            vhost: queue.as_ref().map(|_| self.vhost.clone()),
+            queue,
+            even_if_away,
+            ..QueueRecovery::default()
+        }
     }
 
     async fn ask<C: Call>(&self, call: C) -> Result<C::Reply, Failure> {

@@ -104,6 +104,7 @@ async fn bootstrap(api: &Api, account: &Account) -> Result<(), CommandError> {
         user: Credentials { name: account.user.clone(), password: account.password.clone() },
         default_replication_factor: 1,
         default_min_in_sync_replicas: 0,
+        offset_gap: None,
     };
     Ok(api.member.request(calls::FoundCluster { body }, CALL).await.map(drop)?)
 }

@@ -12,6 +12,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use futures::StreamExt;
+use lapin::options::QueueDeclareOptions;
+use lapin::types::{AMQPValue, FieldTable};
 use serde_json::Value;
 
 use crate::cluster_fixture::{eventually, program};
@@ -366,4 +369,31 @@ async fn a_frozen_member_acknowledges_nothing_until_it_is_thawed() {
     members.post(0, "/v1/recovery/freeze", &freeze(0)).await.unwrap();
     members.publish(0, QUEUE, 10..20).await;
     assert_eq!(members.drain(1, QUEUE).await, numbers(0..20));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_continues_with_the_chosen_gap() {
+    let mut members = Members::bootstrap(2).await;
+    let (_connection, channel) = members.channel(0).await;
+    let mut arguments = FieldTable::default();
+    arguments.insert("x-queue-type".into(), AMQPValue::LongString("stream".into()));
+    channel.queue_declare(QUEUE.into(), QueueDeclareOptions::durable(), arguments).await.unwrap();
+    members.wait_for_copies().await;
+    members.publish(0, QUEUE, 0..3).await;
+    members.kill(1);
+    members.lose(0);
+    let plan = members.plan(&[1]);
+    let hash = plan["planHash"].as_str().unwrap();
+    let applied = members.recover("apply", &[1], &["--plan-hash", hash, "--offset-gap", "5"]);
+    assert!(applied.status.success() && String::from_utf8_lossy(&applied.stderr).contains("reset checkpoints"));
+    members.start(1);
+    members.publish(1, QUEUE, 3..4).await;
+
+    let (_connection, channel) = members.channel(1).await;
+    channel.basic_qos(10, Default::default()).await.unwrap();
+    let mut arguments = FieldTable::default();
+    arguments.insert("x-stream-offset".into(), AMQPValue::LongLongInt(3));
+    let mut consumer = channel.basic_consume(QUEUE.into(), "c".into(), Default::default(), arguments).await.unwrap();
+    let headers = consumer.next().await.unwrap().unwrap().properties.headers().clone().unwrap();
+    assert_eq!(headers.inner()["x-stream-offset"], AMQPValue::LongLongInt(8));
 }

@@ -94,6 +94,9 @@ async fn apply(
     body: Bytes,
 ) -> CallResult<calls::ApplySource> {
     let ApplySourceRequest { mut bootstrap, promotion, name, allow_partial } = parse(&body)?;
+    if bootstrap.offset_gap.is_some() && promotion == Some(holdfast_admin::Promotion::Switchover) {
+        return Err(Refusal::new(AdminErrorKind::BadRequest, "a switchover changes no offset", "leave offsetGap out"));
+    }
     let (health, before) = (admin.ask(&headers, request_reply_pairs::Health {}).await?, source.progress());
     if before.cluster_id.as_ref() == Some(&bootstrap.cluster_id) {
         return reply(before);

@@ -508,6 +508,7 @@ pub(super) fn new_cluster(health: &Health, body: &Bootstrap, admin_token: u64) -
         defaults: Some((u32::from(body.default_replication_factor), u32::from(body.default_min_in_sync_replicas))),
         user: None,
         nonce: random_u64().map_err(drawn)?,
+        offset_gap: body.offset_gap.map(|gap| gap.size()),
     })
 }
 

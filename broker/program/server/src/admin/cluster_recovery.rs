@@ -27,7 +27,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::HeaderMap;
-use holdfast_admin::{Freeze, Frozen, PartDone, PartRequest, PlanRequest, calls};
+use holdfast_admin::{Freeze, Frozen, OffsetGap, PartDone, PartRequest, PlanRequest, calls};
 use holdfast_engine::admin::{AdminErrorKind, request_reply_pairs};
 use holdfast_recovery::forced_recovery::PlanError;
 
@@ -59,6 +59,7 @@ struct Recovery {
 struct Part {
     made: HashedPlan,
     nonce: u64,
+    offset_gap: Option<OffsetGap>,
     found: Vec<DirInventory>,
 }
 
@@ -66,6 +67,7 @@ struct Part {
 struct Prepared {
     plan_hash: String,
     nonce: u64,
+    offset_gap: Option<OffsetGap>,
     dir: StoppedDir,
     at: PathBuf,
     /// The number of the pause during which the new journal was built. After that pause the present journal may have
@@ -76,6 +78,7 @@ struct Prepared {
 impl Prepared {
     fn is_of(&self, part: &Part, pause: &WorkPause) -> bool {
         (&self.plan_hash, self.nonce, self.pause) == (&part.made.hash, part.nonce, pause.number())
+            && self.offset_gap == part.offset_gap
     }
 }
 
@@ -180,8 +183,9 @@ impl Recovery {
         if !plan.parts().any(|uuid| uuid == dir.dir_inventory.survey.uuid) {
             return Err(conflict("this member is not part of the plan", "give it an empty volume: it joins anew"));
         }
-        let at = dir.prepare(plan, &part.made.record(part.nonce)).map_err(failed)?;
-        Ok(Some(Prepared { plan_hash: hash.clone(), nonce: part.nonce, dir, at, pause: pause.number() }))
+        let at = dir.prepare(plan, &part.made.record(part.nonce, part.offset_gap)).map_err(failed)?;
+        let Part { nonce, offset_gap, .. } = *part;
+        Ok(Some(Prepared { plan_hash: hash.clone(), nonce, offset_gap, dir, at, pause: pause.number() }))
     }
 
     /// Carries out this member's part. Returns true if that was done before.
@@ -259,7 +263,7 @@ async fn plan(body: Bytes) -> CallResult<calls::PlanRecovery> {
 /// Reads a request to prepare or apply a part. Checks that its inventories lead to the plan that it names, and that
 /// this plan is needed.
 async fn part_of(recovery: &Recovery, headers: &HeaderMap, body: &Bytes) -> Result<Part, Refusal> {
-    let PartRequest::<Vec<DirInventory>> { plan_hash, nonce, found } = parse(body)?;
+    let PartRequest::<Vec<DirInventory>> { plan_hash, nonce, found, offset_gap } = parse(body)?;
     let nonce = u64::from_str_radix(&nonce, 16).map_err(|_| {
         let error = format!("the nonce `{nonce}` is not a number in hex");
         Refusal::new(AdminErrorKind::BadRequest, error, "draw 64 bits at random, the same for all members")
@@ -276,7 +280,7 @@ async fn part_of(recovery: &Recovery, headers: &HeaderMap, body: &Bytes) -> Resu
     if let Some(begun) = found.iter().find_map(|one| Some(one.made_by(&made.begun_as)?.nonce)) {
         same_recovery(begun, nonce)?;
     }
-    Ok(Part { made, nonce, found })
+    Ok(Part { made, nonce, offset_gap, found })
 }
 
 fn same_recovery(begun: u64, nonce: u64) -> Result<(), Refusal> {

@@ -28,6 +28,7 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             "kafkaTopics",
             "proxyProtocol",
             "peerCompression",
+            holdfast_admin::OFFSET_GAP_FEATURE,
             "maxCleanSessionBytes",
             "maxOfflineMessages",
             "maxOfflineBytes",

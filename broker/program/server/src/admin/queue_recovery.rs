@@ -12,7 +12,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use holdfast_admin::{QueueRecovery, QueueRecoveryPlan, calls};
+use holdfast_admin::{OffsetGap, QueueRecovery, QueueRecoveryPlan, calls};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, request_reply_pairs};
 use holdfast_engine::queue_recovery::{QueueScope, RaftGroupRecoveryPlan};
 use serde_json::json;
@@ -29,7 +29,7 @@ fn scope(body: &QueueRecovery) -> Result<QueueScope, Refusal> {
             return Err(Refusal::new(AdminErrorKind::BadRequest, "a virtual host alone names no queue", hint));
         }
     };
-    Ok(QueueScope { even_if_away: body.even_if_away, queue })
+    Ok(QueueScope { even_if_away: body.even_if_away, queue, offset_gap: body.offset_gap.map(OffsetGap::size) })
 }
 
 pub(super) fn router() -> Router<Arc<Admin>> {
@@ -72,12 +72,12 @@ mod tests {
             call("POST", "/v1/recovery/queues/plan", None, r#"{"queue":"orders"}"#, answer.clone()).await;
         let hash = QueuePlan::default().hash();
         assert_eq!((status, &body["planHash"], &body["needed"]), (200, &json!(hash), &json!(false)));
-        let scope = QueueScope { even_if_away: false, queue: Some(("/".into(), "orders".into())) };
+        let scope = QueueScope { even_if_away: false, queue: Some(("/".into(), "orders".into())), offset_gap: None };
         assert_eq!(asked.unwrap().action, AdminAction::RecoverQueues { scope, plan_hash: None });
         let apply = r#"{"evenIfAway":true,"planHash":"abc"}"#;
         let (status, _, asked) = call("POST", "/v1/recovery/queues/apply", None, apply, Ok(AdminReply::Done)).await;
         assert_eq!(status, 200);
-        let scope = QueueScope { even_if_away: true, queue: None };
+        let scope = QueueScope { even_if_away: true, queue: None, offset_gap: None };
         assert_eq!(asked.unwrap().action, AdminAction::RecoverQueues { scope, plan_hash: Some("abc".into()) });
         for (path, body) in [("plan", r#"{"vhost":"/"}"#), ("apply", "{}")] {
             let (status, ..) = call("POST", &format!("/v1/recovery/queues/{path}"), None, body, answer.clone()).await;

@@ -139,6 +139,10 @@ async fn bootstrap(
     body: Bytes,
 ) -> CallResult<calls::FoundCluster> {
     let body: Bootstrap = parse(&body)?;
+    if body.offset_gap.is_some() {
+        let error = "offsetGap is only for a restore or a failover";
+        return Err(Refusal::new(AdminErrorKind::BadRequest, error, "leave it out"));
+    }
     let data_dir = admin.data_dir().to_owned();
     let is_restoring = tokio::task::spawn_blocking(move || StagedRestore::is_any(&data_dir)).await;
     if is_restoring.map_err(|_| panicked())? {

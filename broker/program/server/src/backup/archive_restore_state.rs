@@ -57,6 +57,8 @@ pub(crate) struct BootstrapOrder {
     /// For the claim.
     pub name: String,
     pub allow_partial: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    offset_gap: Option<u64>,
 }
 
 /// What a cluster was bootstrapped with.
@@ -116,6 +118,7 @@ impl BootstrapOrder {
             promotion,
             name: if name.is_empty() { &new.cluster_id } else { name }.to_owned(),
             allow_partial,
+            offset_gap: new.offset_gap,
         }
     }
 
@@ -139,6 +142,7 @@ impl BootstrapOrder {
             defaults: self.defaults,
             user: self.user.clone().map(|(name, hash)| NewUser { name, hash, tags: vec!["administrator".into()] }),
             nonce: 0,
+            offset_gap: self.offset_gap,
         }
     }
 }

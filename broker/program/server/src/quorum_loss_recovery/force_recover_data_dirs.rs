@@ -10,6 +10,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use holdfast_admin::OffsetGap;
 use holdfast_engine::member_identity::MemberUuid;
 use holdfast_journal::{
     Inspection, InspectionDepth, Journal, JournalConfig, JournalError, JournalReader, RealFileSystem,
@@ -39,6 +40,8 @@ pub struct Record {
     pub plan_hash: String,
     /// The number of this recovery, the same in all of its directories.
     pub nonce: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offset_gap: Option<OffsetGap>,
     /// The epoch that this recovery has begun.
     pub epoch: u64,
     /// UUIDs of the members that continue in this epoch. Each of them has one of the directories.
@@ -156,7 +159,8 @@ impl StoppedDir {
         let config = JournalConfig { nonce, ..JournalConfig::default() };
         let made = Journal::open(files, config).map_err(Into::into);
         let made = made.and_then(|(mut journal, _)| {
-            let rebuilt = rebuild(&mut journal, &found, &reader, plan, record.nonce);
+            let rebuilt =
+                rebuild(&mut journal, &found, &reader, plan, record.nonce, record.offset_gap.map(OffsetGap::size));
             rebuilt.and_then(|()| journal.close().map_err(Into::into))
         });
         made.map_err(|error| {

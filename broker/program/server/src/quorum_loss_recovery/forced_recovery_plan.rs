@@ -1,7 +1,7 @@
 //! Plans the forced recovery of a cluster that has lost its quorum, from the contents of the members' data directories.
 //! The plan comes with a hash, which the user must supply to carry it out.
 
-use holdfast_admin::{ApprovalNeeded, RecoveryPlan};
+use holdfast_admin::{ApprovalNeeded, OffsetGap, RecoveryPlan};
 use holdfast_recovery::forced_recovery::{DiskInventory, GroupPlan, Plan, PlanError, has_rejoined, name_of, plan};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -75,10 +75,11 @@ impl HashedPlan {
     }
 
     /// The record that is stored in each journal made by this plan.
-    pub fn record(&self, nonce: u64) -> Record {
+    pub fn record(&self, nonce: u64, offset_gap: Option<OffsetGap>) -> Record {
         Record {
             plan_hash: self.begun_as.clone(),
             nonce,
+            offset_gap,
             epoch: self.plan.next_epoch(),
             parts: self.plan.parts().map(str::to_owned).collect(),
             made_from: self.surveys.clone(),

@@ -38,7 +38,10 @@ impl Coordinator {
             Some((id, _)) => Sweep { not_before_ms: 0, from: id.clone() },
             None => Sweep { not_before_ms: around.now_ms + PAUSE_MS, from: String::new() },
         };
-        due.iter().for_each(|id| self.expire(id, around));
+        for id in &due {
+            self.lower_offsets(id, around);
+            self.expire(id, around);
+        }
     }
 
     /// Drops the offsets of deleted streams, and those of a group that was empty for long. A coordinator waits a day

@@ -37,6 +37,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::Rewind;
 use holdfast_machines::queue::ConsumerGroupChange;
 
 use crate::messages::*;
@@ -78,6 +79,8 @@ pub struct CoordinatorContext<'a> {
     pub topic: &'a dyn Fn(&str) -> Option<Arc<Topic>>,
     /// Must be false for a stream that the metadata here do not know yet.
     pub is_deleted: &'a dyn Fn(QueueId) -> bool,
+    /// The stream's last recovery without a jump of its offsets.
+    pub rewind_of: &'a dyn Fn(QueueId) -> Option<Rewind>,
 }
 
 /// A response to this request or an earlier one: one member's JoinGroup can end the wait of all others.
@@ -125,7 +128,8 @@ fn code_of<T>(result: Result<T, Code>) -> Code {
 
 /// The response of a coordinator without groups, which fails every request with `refusal` unless that is `NONE`.
 pub fn respond_alone(header: &Header, request: Request, access: &Access, refusal: Code) -> Option<Response> {
-    let around = CoordinatorContext { now_ms: 0, wall_ms: 0, topic: &|_| None, is_deleted: &|_| false };
+    let around =
+        CoordinatorContext { now_ms: 0, wall_ms: 0, topic: &|_| None, is_deleted: &|_| false, rewind_of: &|_| None };
     let mut alone = Coordinator { refusal, ..Coordinator::default() };
     alone.respond(&Caller { ticket: 0, header, access, random: 0 }, request, &around)
 }

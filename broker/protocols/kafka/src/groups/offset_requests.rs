@@ -224,7 +224,9 @@ impl Coordinator {
             };
             let none = Committed { index, code, ..Default::default() };
             match stored(&partition).filter(|_| code == Code::NONE) {
-                Some(stored) => Committed { offset: stored.offset, metadata: stored.metadata.clone(), ..none },
+                Some(stored) => {
+                    Committed { offset: stored.after_rewind(around), metadata: stored.metadata.clone(), ..none }
+                }
                 None => none,
             }
         });

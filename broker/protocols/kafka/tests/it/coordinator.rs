@@ -27,7 +27,13 @@ impl Groups {
     fn call(&mut self, request: Request) -> Option<Response> {
         let (header, request) = sent(&request, request.header(0).version);
         let find = |name: &str| (name == "t").then(|| Arc::new(topic()));
-        let around = |now_ms| CoordinatorContext { now_ms, wall_ms: now_ms, topic: &find, is_deleted: &|_| false };
+        let around = |now_ms| CoordinatorContext {
+            now_ms,
+            wall_ms: now_ms,
+            topic: &find,
+            is_deleted: &|_| false,
+            rewind_of: &|_| None,
+        };
         let access =
             Access { denied_groups: ["denied".into()].into(), guards: self.guards.clone(), ..Access::default() };
         let caller = Caller { ticket: self.now_ms, header: &header, access: &access, random: self.now_ms.into() };
@@ -210,7 +216,13 @@ fn a_group_is_not_empty_until_its_closed_static_member_has_timed_out_or_is_remov
 /// Gives 80 groups with long ids 1,000 offsets each, and names each partition twice.
 fn with_many_offsets(test: impl FnOnce(Coordinator, &Caller<'_>, CoordinatorContext<'_>)) {
     let wide = Arc::new(Topic { partitions: (0..1_000).map(|id| Some(QueueId(id))).collect(), ..topic() });
-    let around = CoordinatorContext { now_ms: 0, wall_ms: 0, topic: &|_| Some(wide.clone()), is_deleted: &|_| false };
+    let around = CoordinatorContext {
+        now_ms: 0,
+        wall_ms: 0,
+        topic: &|_| Some(wide.clone()),
+        is_deleted: &|_| false,
+        rewind_of: &|_| None,
+    };
     let caller = Caller { ticket: 0, header: &Default::default(), access: &Access::default(), random: 0 };
     let mut coordinator = Coordinator::default();
     for number in 0..80 {

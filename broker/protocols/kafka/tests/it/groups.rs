@@ -7,7 +7,8 @@ use holdfast_kafka::supported_apis::{Header, Request, Response};
 
 /// Returns the responses that are due at this time.
 fn at(coordinator: &mut Coordinator, now_ms: u64, request: Option<Request>) -> Vec<Response> {
-    let around = CoordinatorContext { now_ms, wall_ms: now_ms, topic: &|_| None, is_deleted: &|_| false };
+    let around =
+        CoordinatorContext { now_ms, wall_ms: now_ms, topic: &|_| None, is_deleted: &|_| false, rewind_of: &|_| None };
     coordinator.tick(&around);
     if let Some(request) = request {
         let header = Header { version: 3, ..request.header(0) };

@@ -32,7 +32,13 @@ fn call(coordinator: &mut Coordinator, request: Request) -> Response {
     let partitions = vec![Some(QueueId(7)), Some(QueueId(8))];
     let known = Arc::new(Topic { name: "t".into(), first: QueueId(7), partitions });
     let topic = |name: &str| (name == "t").then(|| known.clone());
-    let around = CoordinatorContext { now_ms: 1, wall_ms: 1_700_000_000_000, topic: &topic, is_deleted: &|_| false };
+    let around = CoordinatorContext {
+        now_ms: 1,
+        wall_ms: 1_700_000_000_000,
+        topic: &topic,
+        is_deleted: &|_| false,
+        rewind_of: &|_| None,
+    };
     let header = Header { client: "client".into(), ..request.header(0) };
     coordinator.handle(&Caller { ticket: 1, header: &header, access: &access(), random: 42 }, request, &around);
     coordinator.tick(&CoordinatorContext { now_ms: 4_000, ..around });

@@ -20,7 +20,7 @@ fn around(now_ms: u64) -> CoordinatorContext<'static> {
     fn topic(name: &str) -> Option<Arc<Topic>> {
         Some(Arc::new(Topic { name: name.into(), first: QueueId(1), partitions: vec![Some(QueueId(1))] }))
     }
-    CoordinatorContext { now_ms, wall_ms: now_ms, topic: &topic, is_deleted: &|_| false }
+    CoordinatorContext { now_ms, wall_ms: now_ms, topic: &topic, is_deleted: &|_| false, rewind_of: &|_| None }
 }
 
 /// A coordinator, its store, and the producer of the id `a`.

@@ -361,6 +361,8 @@ pub enum MetaCommand {
     SetDeletionProtection { vhost: String, is_on: bool },
     /// Changes what the cluster knows of its archive. Used from [`MachineVersion::ARCHIVE`] on.
     Archive { command: ArchiveCommand },
+    /// Changes what the cluster knows of gaps in the offsets of streams. Used from [`MachineVersion::OFFSET_GAPS`] on.
+    Offsets { command: super::OffsetsCommand },
     /// Changes the parameters of shovels and federation. Used from [`MachineVersion::LINKS`] on.
     Links { command: LinkCommand },
     /// Creates the exchanges, partitions and bindings of a super stream, or nothing. The partitions are placed on other
@@ -431,6 +433,7 @@ codec_enum!(MetaCommand, "metadata command" {
     99 => SetDeletionProtection { vhost, is_on },
     105 => Mqtt { id, holder, command },
     110 => Archive { command },
+    115 => Offsets { command },
     120 => Links { command },
     130 => CreateSuperStream { new, silent },
     131 => DeleteSuperStream { vhost, exchanges, partitions },

@@ -3,6 +3,8 @@
 use super::access::recreated_names::CreationEras;
 use super::access::vhost_and_user_settings::Tenants;
 use super::backup_recovery::archive_writers_and_switchover::ArchiveRecord;
+use super::backup_recovery::chosen_offset_gaps::OffsetGaps;
+use super::backup_recovery::deleted_stream_ends::DeletedStreams;
 use super::backup_recovery::in_place_restore::{InPlaceRestoreState, QueueToRestore};
 use super::backup_recovery::replication_after_restore::InitialReplication;
 use super::backup_recovery::stream_restore::StreamRestore;
@@ -64,6 +66,8 @@ const SNAPSHOT_WITH_STREAM_RESTORES: u8 = 15;
 const SNAPSHOT_WITH_FULL_MEMBERS: u8 = 16;
 /// The snapshot format that adds the virtual hosts with deletion protection. It is only written if there are any.
 const SNAPSHOT_WITH_PROTECTED_VHOSTS: u8 = 17;
+/// The snapshot format that adds [`DeletedStreams`] and [`OffsetGaps`]. It is only written if either has something.
+const SNAPSHOT_WITH_OFFSET_GAPS: u8 = 18;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -89,6 +93,8 @@ pub struct MetaMachine {
     pub(super) restores: BTreeMap<String, BTreeMap<String, InPlaceRestoreState>>,
     /// The same for topics and streams. An empty name stands for all streams of the virtual host.
     pub(super) stream_restores: BTreeMap<String, BTreeMap<String, StreamRestore>>,
+    pub(super) deleted_streams: DeletedStreams,
+    pub(super) offset_gaps: OffsetGaps,
     /// Queues that a forced recovery has added without their declarations. Their own machines know only these settings.
     /// The next declaration of the queue adds the rest.
     pub(super) undeclared: BTreeMap<QueueId, QueueSettings>,
@@ -310,6 +316,7 @@ impl MetaMachine {
             MetaCommand::SetTracing { vhost, is_on } => self.set_tracing(&vhost, is_on),
             MetaCommand::SetDeletionProtection { vhost, is_on } => self.set_deletion_protection(vhost, is_on),
             MetaCommand::Archive { command } => self.run_archive(command),
+            MetaCommand::Offsets { command } => self.run_offsets(command),
             MetaCommand::Links { command } => self.run_links(command),
             MetaCommand::CreateSuperStream { new, silent } => self.create_super_stream(meta, &new, &silent, changes),
             MetaCommand::DeleteSuperStream { vhost, exchanges, partitions } => {
@@ -376,6 +383,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if !self.deleted_streams.is_empty() || !self.offset_gaps.is_empty() => SNAPSHOT_WITH_OFFSET_GAPS,
             true if !self.protected_vhosts.is_empty() => SNAPSHOT_WITH_PROTECTED_VHOSTS,
             true if !self.full_members.is_empty() => SNAPSHOT_WITH_FULL_MEMBERS,
             true if !self.stream_restores.is_empty() => SNAPSHOT_WITH_STREAM_RESTORES,
@@ -439,11 +447,15 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_PROTECTED_VHOSTS {
                 self.protected_vhosts.encode(out);
             }
+            if format >= SNAPSHOT_WITH_OFFSET_GAPS {
+                self.deleted_streams.encode(out);
+                self.offset_gaps.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_PROTECTED_VHOSTS, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_OFFSET_GAPS, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { outgrown, ..MetaMachine::decode_state(version, input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -490,6 +502,9 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_PROTECTED_VHOSTS {
                 machine.protected_vhosts = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_OFFSET_GAPS {
+                (machine.deleted_streams, machine.offset_gaps) = Codec::decode(input)?;
             }
             Ok(machine)
         })

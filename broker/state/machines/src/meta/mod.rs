@@ -41,6 +41,8 @@ pub use access::vhost_and_user_settings::{Limits, TopicPermission, VhostDetails}
 pub use backup_recovery::archive_writers_and_switchover::{
     ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Promotion, Superseded,
 };
+pub use backup_recovery::chosen_offset_gaps::{OffsetsCommand, Rewind};
+pub use backup_recovery::deleted_stream_ends::{FinalState, History, StreamOrigin};
 pub use backup_recovery::forced_cluster_recovery::{
     AdoptedQueue, RecoveredIncarnation, Recovery, SEEDED_GENERATION, SOURCE_GENERATION,
 };

@@ -185,6 +185,11 @@ pub enum QueueCommand {
     RestoreChunk { queue: QueueId, chunk: Box<RestoredChunk> },
     /// Request. As `EndRestore`, for a stream. Its next offset then jumps.
     EndStreamRestore { queue: QueueId, outline: Box<StreamOutline> },
+    /// Request. As `EndStreamRestore`, but the next record skips only the `used` offsets. This command and the next need
+    /// [`MachineVersion::OFFSET_GAPS`].
+    EndStreamRestoreAfter { queue: QueueId, outline: Box<StreamOutline>, used: super::UsedOffsets },
+    /// Replaces a stream's pending jump by a gap of this size. The group's leader proposes it, without a command number.
+    ChooseGap { queue: QueueId, size: u64 },
     /// Request. Adds the offsets of Kafka's groups in restored streams to their records. The reply is `Taken`.
     RestoreOffsets { queue: QueueId, records: Vec<ConsumerGroupChange> },
     /// Stops time for a queue that is restored in place, in the batch that creates it: no TTL, delay or `x-expires`
@@ -371,6 +376,8 @@ codec_enum!(QueueCommand, "queue command" {
     113 => RestoreDeadLetter { queue, position, letter, message },
     114 => ReserveDeadLetterNumbers { queue, through },
     115 => RestoreReceipts { queue, from, numbers },
+    116 => EndStreamRestoreAfter { queue, outline, used },
+    117 => ChooseGap { queue, size },
     19 => DeadLettersStored { spans },
     20 => RaiseVersion { version },
     21 => TakeDeadLetter { queue, from, number, stored, message },
@@ -444,6 +451,8 @@ impl QueueCommand {
             | QueueCommand::RestoreReceipts { queue, .. }
             | QueueCommand::RestoreChunk { queue, .. }
             | QueueCommand::EndStreamRestore { queue, .. }
+            | QueueCommand::EndStreamRestoreAfter { queue, .. }
+            | QueueCommand::ChooseGap { queue, .. }
             | QueueCommand::RestoreOffsets { queue, .. }
             | QueueCommand::PauseTimers { queue }
             | QueueCommand::StartTimers { queue }

@@ -13,6 +13,7 @@ use super::queues_by_channel::ChannelIndex;
 use super::repacking::{Place, Repacked};
 use super::replicated_clock::decode_time;
 use super::state::{EndedBy, Queue};
+use super::stream::UsedOffsets;
 use super::ttl::{Extensions, MOVE_AT_ONCE};
 use crate::codec::{Batch, Codec, DecodeError, Entry, Message, Positioned};
 use crate::command_deduplication::{Admission, Sequences};
@@ -50,6 +51,8 @@ const SNAPSHOT_WITH_OFFLINE_LIMITS: u8 = 14;
 const SNAPSHOT_WITH_MESSAGE_OPERATIONS: u8 = 15;
 /// The snapshot format that adds the places of repacked messages. Only groups that have some write it.
 const SNAPSHOT_WITH_REPACKED: u8 = 16;
+/// The snapshot format that adds gaps of a known size in the offsets of streams. Only groups that have one write it.
+const SNAPSHOT_WITH_OFFSET_GAPS: u8 = 17;
 
 /// If at least this many messages are removed together, the indexes of their log entries are sorted and looked up in
 /// one pass.
@@ -96,6 +99,10 @@ pub struct QueueMachine {
     pub(super) has_streams: bool,
     /// Not in snapshots: in a group with streams, where the commands with messages are in the current entry.
     pub(super) carriers: Vec<u32>,
+    /// Not in snapshots: in a group with streams, the lowest offset that a jump in the current entry reaches.
+    pub(super) jump_target: u64,
+    /// Not in snapshots: the stream that was deleted last.
+    pub(super) deleted_stream: Option<(QueueId, UsedOffsets)>,
     /// Not in snapshots: the survivors in the current entry that wait for their [`QueueCommand::Repack`].
     pub(super) new_places: Vec<Place>,
 }
@@ -128,6 +135,7 @@ impl QueueMachine {
     pub fn in_incarnation(mut self, counter: u32) -> QueueMachine {
         self.forget_mqtt_publishers();
         self.mark_transactions_uncertain();
+        self.streams_mut().filter(|_| counter > 1).for_each(|(_, stream)| stream.skip_offsets());
         self.in_incarnation_without_loss(counter)
     }
 
@@ -136,10 +144,7 @@ impl QueueMachine {
     pub fn in_incarnation_without_loss(mut self, counter: u32) -> QueueMachine {
         self.dead_letters.begin_incarnation(counter);
         self.queues.values_mut().for_each(|queue| queue.begin_incarnation(counter));
-        for (_, stream) in self.streams_mut().filter(|_| counter > 1) {
-            stream.skip_offsets();
-            stream.skip_epochs(counter);
-        }
+        self.streams_mut().filter(|_| counter > 1).for_each(|(_, stream)| stream.skip_epochs(counter));
         self
     }
 
@@ -381,7 +386,17 @@ impl QueueMachine {
                 return Some(self.restore_receipts(queue, from, &numbers));
             }
             QueueCommand::RestoreChunk { queue, chunk } => self.restore_chunk(at, queue, &chunk),
-            QueueCommand::EndStreamRestore { queue, outline } => return Some(self.end_stream_restore(queue, *outline)),
+            QueueCommand::EndStreamRestore { queue, outline } => {
+                return Some(self.end_stream_restore(queue, *outline, UsedOffsets { end: 0, is_open_ended: true }));
+            }
+            QueueCommand::EndStreamRestoreAfter { queue, outline, used } => {
+                self.version = self.version.max(MachineVersion::OFFSET_GAPS);
+                return Some(self.end_stream_restore(queue, *outline, used));
+            }
+            QueueCommand::ChooseGap { queue, size } => {
+                self.version = self.version.max(MachineVersion::OFFSET_GAPS);
+                self.choose_gap(queue, size);
+            }
             QueueCommand::RestoreOffsets { queue, records } => return Some(self.restore_offsets(queue, records)),
             QueueCommand::AppendLost { queue, source, record, message } => {
                 self.version = self.version.max(MachineVersion::LOST_MESSAGES);
@@ -637,6 +652,9 @@ impl QueueMachine {
         let Some(queue) = self.queues.remove(&id) else { return };
         let was_listed = self.deadlines.remove(&(queue.noted_deadline_ms, id));
         invariant!(was_listed == (queue.noted_deadline_ms > 0), "a deleted queue leaves no deadline behind");
+        if let Some(stream) = &queue.stream {
+            self.deleted_stream = Some((id, stream.used_offsets()));
+        }
         let mut gone = Vec::new();
         queue.delete(&mut gone, effects);
         self.mqtt.queue_deleted(id);
@@ -816,6 +834,7 @@ impl Machine for QueueMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version {
+            _ if self.has_offset_gaps() => SNAPSHOT_WITH_OFFSET_GAPS,
             _ if !self.repacked.is_empty() => SNAPSHOT_WITH_REPACKED,
             _ if self.queues_with_special_dispatch().next().is_some() => SNAPSHOT_WITH_MESSAGE_OPERATIONS,
             _ if !self.mqtt.offline_limits.is_empty() => SNAPSHOT_WITH_OFFLINE_LIMITS,
@@ -867,6 +886,9 @@ impl Machine for QueueMachine {
             if format >= SNAPSHOT_WITH_REPACKED {
                 self.repacked.encode(out);
             }
+            if format >= SNAPSHOT_WITH_OFFSET_GAPS {
+                self.encode_offset_gaps(out);
+            }
         })
     }
 
@@ -882,7 +904,7 @@ impl Machine for QueueMachine {
     }
 
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
-        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_REPACKED, bytes, |format, input| {
+        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_OFFSET_GAPS, bytes, |format, input| {
             let version = Codec::decode(input)?;
             let (time_ms, no_cluster_time_since) = decode_time(input)?;
             let mut machine = QueueMachine {
@@ -924,6 +946,9 @@ impl Machine for QueueMachine {
             }
             if format >= SNAPSHOT_WITH_REPACKED {
                 machine.repacked = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_OFFSET_GAPS {
+                machine.decode_offset_gaps(input)?;
             }
             machine.begin_to_time_deliveries();
             Ok(machine)

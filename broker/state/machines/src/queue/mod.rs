@@ -61,6 +61,8 @@ pub use repacking::{LiveScan, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};
 pub use restore_after_failover::{LostBatch, LostRecord};
 pub use restored_dead_letters::{DeadLetterNumbering, RestoredDeadLetter};
 pub use shovel_federation_dedup::{IDS_KEPT_MS, MAX_IDS, Provenance};
+pub use stream::UsedOffsets;
+pub(crate) use stream::jump_target_in;
 pub use stream::{
     BatchHeader, BatchSender, Cleaned, ClosedChunk, MAX_NAMES, NamedConsumer, Pack, Packer, Payload, Producers,
     RECORD_TIMESTAMP, RestoredChunk, Stream, StreamDamage, StreamMessage, StreamOutline, StreamStart, StreamSummary,

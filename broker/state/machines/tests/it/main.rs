@@ -27,6 +27,7 @@ mod meta_cases;
 mod mqtt_bytes;
 mod mqtt_cases;
 mod named_consumer_cases;
+mod offset_gap_cases;
 mod old_logs;
 mod policy_cases;
 mod queue_cases;

@@ -96,6 +96,7 @@ fn restoration(groups: &[(RaftGroupId, u64)]) -> Restoration {
         nonce: NONCE,
         groups: groups.iter().copied().collect::<BTreeMap<_, _>>(),
         is_successor: false,
+        is_lossless: false,
     }
 }
 

@@ -74,6 +74,25 @@ fn after_a_recovery_a_retry_is_no_duplicate_and_one_gap_is_accepted() {
     assert_eq!(log.ask(produce(0, 18)), OutOfSequence);
 }
 
+#[test]
+fn a_producer_continues_without_a_repeat_whatever_gap_is_chosen() {
+    for size in [0, 10] {
+        let mut log = StreamLog::new(UNLIMITED);
+        log.ask(produce(0, 0));
+        log.recover(2);
+        log.lead(vec![QueueCommand::ChooseGap { queue: QUEUE, size }]);
+        for (sequence, reply, end) in [
+            (0, Produced { offset: 0 }, 3),
+            (9, Produced { offset: 3 + size }, 6 + size),
+            (9, Produced { offset: 3 + size }, 6 + size),
+            (18, OutOfSequence, 6 + size),
+        ] {
+            log.group.reload();
+            assert_eq!((log.ask(produce(0, sequence)), log.stream().next_offset()), (reply, end), "{sequence}");
+        }
+    }
+}
+
 /// The first batch of a producer, with one record.
 fn first_batch(producer: i64) -> Message {
     let mut batch = vec![0_u8; BatchHeader::BYTES];

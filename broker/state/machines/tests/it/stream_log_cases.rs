@@ -279,9 +279,13 @@ fn offsets_jump_after_a_recovery_and_differ_between_restores_of_one_state() {
     for recoveries in [0, 1] {
         assert!(next_after(recoveries, 1_000) > next_after(recoveries, 0) + 4_000_000);
     }
-    let from_nothing = |counter| StreamLog::of(QueueMachine::new().in_incarnation(counter), UNLIMITED, SUMMER_MS);
-    assert_eq!(from_nothing(1).stream().next_offset(), 0);
-    assert!(from_nothing(3).stream().next_offset() > next_after(0, 0) + (1 << 32));
+    let from_nothing = |counter| {
+        let mut log = StreamLog::of(QueueMachine::new().in_incarnation(counter), UNLIMITED, SUMMER_MS);
+        log.publish_each(&["a"]);
+        log.stream().first_offset()
+    };
+    assert_eq!(from_nothing(1), 0);
+    assert!(from_nothing(3) > next_after(0, 0) + (1 << 32));
 }
 
 #[test]

@@ -85,8 +85,12 @@ impl Model {
                 self.incarnation += 1;
                 self.log.recover(self.incarnation);
                 self.log.lead(vec![]);
-                assert!(self.log.stream().next_offset() >= self.next + (1 << 32));
-                self.next = self.log.stream().next_offset();
+                assert_eq!(self.log.stream().next_offset(), self.next);
+                let first = self.batch((0, 0, 1));
+                self.log.apply(&[first]);
+                let offset = self.log.stream().next_offset() - 1;
+                assert!(offset >= self.next - 1 + (1 << 32));
+                (self.kept.last_mut().expect("just added").offset, self.next) = (offset, offset + 1);
             }
             Step::Lose(place) => {
                 let up_to = place.index(self.log.group.index as usize) as u64;

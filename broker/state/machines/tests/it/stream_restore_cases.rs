@@ -68,7 +68,9 @@ proptest! {
         assert_eq!((copy.read(0), copy.check()), (original.read(0), Ok(())));
         let (found, expected) = (copy.stream().outline(), original.stream().outline());
         assert_eq!((found.floor, found.stored_offsets), (expected.floor, expected.stored_offsets));
-        assert!(found.next_offset >= expected.next_offset + (1 << 32));
+        assert_eq!(found.next_offset, expected.next_offset);
+        copy.publish_each(&["new"]);
+        assert!(copy.stream().last_offset() >= expected.next_offset + (1 << 32));
     }
 }
 

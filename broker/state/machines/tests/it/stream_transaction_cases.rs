@@ -37,6 +37,18 @@ fn hidden(log: &StreamLog, committed: &[TransactionId]) -> Vec<u64> {
 }
 
 #[test]
+fn a_marker_leaves_a_jump_pending_and_a_transaction_begins_after_it() {
+    let mut log = StreamLog::new(UNLIMITED);
+    log.ask(write(1, 1, 0));
+    log.recover(2);
+    log.ask(end(1, 1, 0, Abort));
+    assert_eq!((log.stream().next_offset(), log.stream().stable_offset()), (2, 2));
+    let Produced { offset } = log.ask(write(2, 1, 0)) else { panic!("not stored") };
+    assert!(offset > 1 << 32);
+    assert_eq!((log.stream().stable_offset(), hidden(&log, &[])), (offset, vec![0, offset]));
+}
+
+#[test]
 fn late_batches_and_markers_affect_no_other_transaction() {
     let mut log = StreamLog::new(UNLIMITED);
     for (what, command, reply, stable) in [

@@ -24,6 +24,7 @@ use raft::Storage;
 use raft::eraftpb::{ConfState, HardState};
 use tracing::{info, warn};
 
+use super::read_offline_replica::Tail;
 use crate::forced_recovery::missing_payloads::MissingPayloads;
 use crate::forced_recovery::read_offline_replica::first_records;
 use crate::group::in_flight_writes::AfterWrite;
@@ -52,6 +53,8 @@ pub struct NextIncarnation {
     pub changed_at: u64,
     /// Above all terms of earlier incarnations.
     pub first_term: u64,
+    /// With [`Tail::Sure`], the entries above the commit index count as committed even if that is not known.
+    pub tail: Tail,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -118,7 +121,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     /// Applies the rest of the log, committed or not.
-    fn take_all_in(&mut self) -> Result<(), String> {
+    fn take_all_in(&mut self, tail: Tail) -> Result<(), String> {
         let log = self.log();
         let read = |index| {
             let term = log.term(index).map_err(|error| error.to_string())?;
@@ -129,7 +132,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         // One of two voters has all that was committed. Otherwise a later leader may have replaced the rest.
         let (raft, conf) = (&self.raw.raft, self.conf());
         let has_all = conf.voters.len() <= 2 && conf.voters_outgoing.is_empty() && conf.voters.contains(&raft.id);
-        let first_doubtful = (!has_all).then(|| raft.raft_log.committed.max(self.applied) + 1);
+        let first_doubtful =
+            (!has_all && tail == Tail::Doubtful).then(|| raft.raft_log.committed.max(self.applied) + 1);
         self.applying = true;
         for (meta, payload) in rest {
             if Some(meta.index) == first_doubtful {
@@ -178,7 +182,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
                 return Err(TakeoverError::Unusable(why));
             }
         }
-        let taken = self.guarded(id, |group, _| group.take_all_in());
+        let taken = self.guarded(id, |group, _| group.take_all_in(incarnation.tail));
         if self.is_rebuilding(id) {
             return Err(TakeoverError::Busy);
         }
@@ -335,7 +339,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         live: Vec<u64>,
         bodies: Bodies,
     ) {
-        let NextIncarnation { key, generation, changed_at, first_term } = incarnation;
+        let NextIncarnation { key, generation, changed_at, first_term, .. } = incarnation;
         let me = ReplicaId { member: self.cx.me, generation };
         let conf = ConfState { voters: vec![me.raft_id()], ..ConfState::default() };
         let stored = StoredConf { conf: conf.clone(), changed_at, generation, ..StoredConf::default() };

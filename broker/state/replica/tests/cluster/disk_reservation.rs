@@ -219,7 +219,13 @@ fn forced_recoveries_that_only_fit_one_at_a_time_run_in_turn() {
     report_free_space(&mut cluster, 2, 3_200_000);
     begin(&mut cluster, 2).unwrap();
     let key = group_key(RaftGroupId(6), Incarnation { counter: 2, nonce: 5 });
-    let incarnation = NextIncarnation { key, generation: 7, changed_at: 2, first_term: 1 << 33 };
+    let incarnation = NextIncarnation {
+        key,
+        generation: 7,
+        changed_at: 2,
+        first_term: 1 << 33,
+        tail: holdfast_replica::Tail::Doubtful,
+    };
     cluster.with(2, |host, now| host.begin_next_incarnation(incarnation, |machine, _| machine, now)).unwrap();
     cluster.run_ms(2);
     let written = cluster.members[&2].disk.recovered();

@@ -12,7 +12,13 @@ const FIRST_TERM: u64 = 1 << 33;
 
 pub fn next_incarnation() -> NextIncarnation {
     let key = group_key(GROUP, Incarnation { counter: 2, nonce: 5 });
-    NextIncarnation { key, generation: 7, changed_at: 2, first_term: FIRST_TERM }
+    NextIncarnation {
+        key,
+        generation: 7,
+        changed_at: 2,
+        first_term: FIRST_TERM,
+        tail: holdfast_replica::Tail::Doubtful,
+    }
 }
 
 pub fn begin(cluster: &mut Cluster, id: u64) -> Result<(), TakeoverError> {

@@ -166,6 +166,7 @@ fn a_forced_recovery_from_a_partial_replica_keeps_its_messages() {
         generation: 7,
         changed_at: 2,
         first_term: 1 << 33,
+        tail: holdfast_replica::Tail::Doubtful,
     };
     let without = |mut machine: Ledger, missing: &MissingPayloads| {
         machine.live.retain(|index| !missing.contains(*index));

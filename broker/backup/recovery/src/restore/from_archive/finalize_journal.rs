@@ -50,10 +50,16 @@ impl<F: FileSystem> ArchiveRestore<F> {
             meta.keep_cluster_name();
         }
         let wanted = NewCluster { nonce: self.groups.note.nonce, ..new.clone() }.restoration(groups);
-        let wanted = Restoration { is_successor: promotion.is_some(), ..wanted };
+        let is_lossless = self.is_lossless(promotion);
+        let wanted = Restoration { is_successor: promotion.is_some(), is_lossless, ..wanted };
         let rebootstrapped = meta.rebootstrap(&wanted).map_err(|refusal| SourceError::Invalid(refusal.text))?;
         meta.await_initial_replication(promotion == Some(Promotion::Switchover));
+        new.offset_gap.filter(|_| !is_lossless).into_iter().for_each(|size| meta.choose_offset_gap(size));
         Ok((meta, rebootstrapped))
+    }
+
+    fn is_lossless(&self, promotion: Option<Promotion>) -> bool {
+        promotion == Some(Promotion::Switchover) && self.behind().is_empty()
     }
 
     /// Makes the journal that of the bootstrap member of `new`, at [`Self::point`], then closes and checks it.
@@ -75,6 +81,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
         };
         let counters = meta.groups().map(|(group, info)| (group, info.incarnation.counter)).collect();
         let replica = ReplicaId { member: rebootstrapped.bootstrap_member, generation: SOURCE_GENERATION };
+        let is_lossless = self.is_lossless(promotion);
         let mut groups = self.groups;
         let mut ops = vec![Op::Destroy { key: PROGRESS_KEY }];
         for (key, follower) in std::mem::take(&mut groups.followers) {
@@ -88,9 +95,9 @@ impl<F: FileSystem> ArchiveRestore<F> {
                 AnyMachine::Meta(_) => AnyMachine::Meta(meta.clone()),
                 AnyMachine::Queue(mut machine) => {
                     machine.forget_gateways();
-                    let machine = match promotion {
-                        Some(Promotion::Switchover) => machine.in_incarnation_without_loss(key.incarnation.counter),
-                        _ => machine.in_incarnation(key.incarnation.counter),
+                    let machine = match is_lossless {
+                        true => machine.in_incarnation_without_loss(key.incarnation.counter),
+                        false => machine.in_incarnation(key.incarnation.counter),
                     };
                     // A group that is behind has assigned numbers of dead letters that only their targets know.
                     AnyMachine::Queue(machine.among_incarnations(&counters))

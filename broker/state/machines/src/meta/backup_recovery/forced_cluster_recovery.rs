@@ -109,6 +109,7 @@ impl MetaMachine {
         for (group, recovered) in &recovery.groups {
             self.apply_recovered_incarnation(*group, recovered);
         }
+        self.forget_deleted_streams();
         self.derive();
     }
 

@@ -43,6 +43,8 @@ pub struct Restoration {
     pub groups: BTreeMap<RaftGroupId, u64>,
     /// True if the new cluster takes the place of the old one. Otherwise its shovels and upstreams are paused.
     pub is_successor: bool,
+    /// True if the new cluster has all that the old one has told its clients, as after a switchover.
+    pub is_lossless: bool,
 }
 
 /// The result of [`MetaMachine::rebootstrap`].
@@ -75,6 +77,7 @@ impl MetaMachine {
     /// The backup contains no cluster, the new cluster's id is the old one's, or the parameters are not valid.
     pub fn rebootstrap(&mut self, wanted: &Restoration) -> Result<Rebootstrapped, Refusal> {
         let refused = |text: &str| Refusal { code: 406, text: text.to_owned() };
+        let history = self.history();
         let cluster = self.cluster.as_mut().ok_or_else(|| refused("the backup is of no cluster"))?;
         if cluster.cluster_id == wanted.cluster_id {
             return Err(refused("the new cluster has the id of the one in the backup"));
@@ -112,6 +115,10 @@ impl MetaMachine {
             .collect();
         for (id, recovered) in &incarnations {
             self.apply_recovered_incarnation(*id, recovered);
+        }
+        match history.filter(|_| wanted.is_lossless) {
+            Some(history) => self.continue_history(history),
+            None => self.forget_deleted_streams(),
         }
         self.derive();
         if let Some(user) = &wanted.user {

@@ -10,8 +10,12 @@
 //! | `stream_restore`, `partitions_to_restore` | the same for topics and streams; what they are made of |
 //! | `forced_cluster_recovery` | forced recovery of the whole cluster |
 //! | `forced_queue_recovery` | forced recovery of one group |
+//! | `deleted_stream_ends` | where deleted streams ended, for restores under their names |
+//! | `chosen_offset_gaps` | the gap in offsets that a user has chosen for a recovery |
 
 pub(super) mod archive_writers_and_switchover;
+pub(super) mod chosen_offset_gaps;
+pub(super) mod deleted_stream_ends;
 pub(super) mod forced_cluster_recovery;
 pub(super) mod forced_queue_recovery;
 pub(super) mod in_place_restore;

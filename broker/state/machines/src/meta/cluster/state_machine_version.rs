@@ -33,6 +33,9 @@ impl MetaMachine {
             if self.version < MachineVersion::SHOVEL_IDS && version >= MachineVersion::SHOVEL_IDS {
                 self.identify_earlier_shovels();
             }
+            if self.version < MachineVersion::OFFSET_GAPS && version >= MachineVersion::OFFSET_GAPS {
+                self.begin_to_remember_streams();
+            }
             let earlier = self.outgrown.insert(self.version, self.last_group);
             invariant!(earlier.is_none(), "the cluster never returns to an earlier machine version");
             self.version = version;

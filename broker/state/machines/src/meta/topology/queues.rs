@@ -267,6 +267,8 @@ impl MetaMachine {
     /// Deletes a queue and its bindings, and also its group if the group has no other queue.
     pub(in crate::meta) fn drop_queue(&mut self, id: QueueId, changes: &mut Vec<Change>) {
         let Some(queue) = self.queues.remove(&id) else { return };
+        self.remember_if_stream(id, &queue);
+        self.offset_gaps.queue_deleted(id);
         self.transients.remove(id, &queue);
         self.topic_settings.remove(&id);
         self.mqtt.queue_deleted(&queue);

@@ -5,11 +5,12 @@
 
 use super::merge_small_entries::Pack;
 use super::messages_in_log::carries_messages;
+use super::offset_jump_after_recovery::jump_target;
 use super::state::{Arrival, Stream};
+use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Entry, Message, Reader, Writer};
 use crate::ids::{ConsumerId, MessageRef, QueueId};
 use crate::meta::StreamRules;
-use crate::queue::numbering_after_recovery::NUMBERS_PER_INCARNATION;
 use crate::queue::{QueueCommand, QueueEffect, QueueMachine, QueueReply};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -41,12 +42,6 @@ impl QueueMachine {
         self.touch(queue)?.stream.as_deref_mut()
     }
 
-    /// A number that is 0 in a group that has never lost anything, and grows with each recovery. The numbers of dead
-    /// letters show this: they skip a range with each incarnation, and half a range after lost entries.
-    fn recovery_counter(&self) -> u64 {
-        self.dead_letters.last() / (NUMBERS_PER_INCARNATION / 2)
-    }
-
     /// Called before the commands of an entry are applied, when the group has the entry's time.
     pub(in crate::queue) fn prepare_streams(&mut self, entry: &Entry<QueueCommand>) {
         let commands = || entry.batches.iter().flat_map(|batch| &batch.commands);
@@ -54,17 +49,21 @@ impl QueueMachine {
             return;
         }
         self.carriers = commands().filter(|one| carries_messages(&one.command)).map(|one| one.sub).collect();
+        let (mut now_ms, mut version) = (self.time_ms, self.version);
+        for one in commands() {
+            match one.command {
+                QueueCommand::LeadersClock { now_ms: by_leader } => now_ms = now_ms.max(by_leader),
+                QueueCommand::RaiseVersion { version: raised } => version = version.max(raised),
+                _ => {}
+            }
+        }
+        let target = jump_target(now_ms, self.recovery_counter());
+        self.jump_target = target;
         // The empty entry that ends a drift has only the time of that drift.
         let ends_drift = entry.batches.is_empty() && self.no_cluster_time_since.is_some();
-        if ends_drift || !self.streams().any(|(_, stream)| stream.must_jump()) {
-            return;
+        if version < MachineVersion::OFFSET_GAPS && !ends_drift {
+            self.streams_mut().for_each(|(_, stream)| stream.jump(target));
         }
-        let clocks = commands().filter_map(|one| match one.command {
-            QueueCommand::LeadersClock { now_ms } => Some(now_ms),
-            _ => None,
-        });
-        let (now_ms, setbacks) = (clocks.fold(self.time_ms, u64::max), self.recovery_counter());
-        self.streams_mut().for_each(|(_, stream)| stream.jump(now_ms, setbacks));
     }
 
     pub(super) fn arrival(&self, at: MessageRef) -> Arrival {
@@ -86,10 +85,14 @@ impl QueueMachine {
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> bool {
-        let arrival = self.arrival(at);
+        let (arrival, target) = (self.arrival(at), self.jump_target);
         let Some(queue) = self.touch(id) else { return false };
         let Some(stream) = &mut queue.stream else { return false };
         let loose = stream.loose.len();
+        // No reader misses a marker, so the end of an interrupted transaction leaves the gap pending.
+        if !message.is_marker() {
+            stream.jump(target);
+        }
         let is_new_payload = stream.append(message, arrival);
         effects.extend((stream.loose.len() > loose).then_some(QueueEffect::PackDue { queue: id }));
         queue.activity.published.add(message.offsets().into(), arrival.now_ms);
@@ -106,7 +109,7 @@ impl QueueMachine {
         rules: StreamRules,
         effects: &mut Vec<QueueEffect>,
     ) {
-        let (now_ms, setbacks) = (self.time_ms, self.recovery_counter());
+        let (now_ms, setbacks, version) = (self.time_ms, self.recovery_counter(), self.version);
         let Some(queue) = self.touch(id) else { return };
         if let Some(stream) = &mut queue.stream {
             stream.rules = rules;
@@ -115,9 +118,15 @@ impl QueueMachine {
             let stream = queue.stream.insert(Box::new(Stream::new(rules)));
             // A group that was recovered from nothing creates its stream for the second time.
             stream.must_jump = setbacks > 0;
-            stream.jump(now_ms, setbacks);
+            if version < MachineVersion::OFFSET_GAPS {
+                stream.jump(jump_target(now_ms, setbacks));
+            }
             self.has_streams = true;
         }
+    }
+
+    pub(in crate::queue) fn choose_gap(&mut self, id: QueueId, size: u64) {
+        self.touch_stream(id).into_iter().for_each(|stream| stream.choose_gap(size));
     }
 
     pub(in crate::queue) fn pack(&mut self, at: MessageRef, id: QueueId, pack: &Pack, effects: &mut Vec<QueueEffect>) {

@@ -4,7 +4,7 @@
 //! The numbering of each member's commands is not enough, since a client may retry a batch at another member. A
 //! producer is forgotten when the stream's leader finds it idle.
 
-use super::producer_state::{LastUse, Producer, Stored, UseTime};
+use super::producer_state::{BatchPlace, LastUse, Producer, Stored, UseTime};
 use super::record_batch::BatchHeader;
 use super::transactions::TransactionalSender;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
@@ -166,13 +166,13 @@ impl Producers {
         self.put(id, producer, user, self.latest);
     }
 
-    /// Records a batch that is about to get this offset. The error is the reply to a batch that must not be stored.
+    /// Records a batch that is about to get this place. The error is the reply to a batch that must not be stored.
     /// `sender` is `None` before [`MachineVersion::OWNED_PRODUCERS`].
     pub(super) fn admit(
         &mut self,
         batch: &BatchHeader,
         sender: Option<&BatchSender>,
-        offset: u64,
+        place: BatchPlace,
         now_ms: u64,
     ) -> Result<(), QueueReply> {
         planted_bug!(ProducerForgotten => return Ok(()));
@@ -183,10 +183,10 @@ impl Producers {
         if known.is_none() && sender.is_some_and(|sender| sender.must_be_known) {
             return Err(QueueReply::NoCapacityForProducer);
         }
-        let objection = known.as_ref().and_then(|known| known.rejection(batch, offset));
+        let objection = known.as_ref().and_then(|known| known.rejection(batch, place));
         let mut producer = known.unwrap_or_default();
         if objection.is_none() {
-            producer.add(batch, offset);
+            producer.add(batch, place.offset);
         }
         match sender {
             // A retry is a use too: its response may be lost again.

@@ -8,6 +8,7 @@ use super::chunk::Chunk;
 use super::integrity_checks::StreamDamage;
 use super::merge_small_entries::Pack;
 use super::messages_in_log::{Payload, StreamMessage, crc_with};
+use super::offset_jump_after_recovery::{HIGHEST_OFFSET, UsedOffsets};
 use super::state::{Arrival, Stream};
 use crate::MachineVersion;
 use crate::codec::codec_struct;
@@ -17,9 +18,6 @@ use crate::queue::{QueueMachine, QueueReply};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::error::Error;
-
-/// No stream reaches this offset, and later jumps from it still fit into Kafka's 63 bits.
-const HIGHEST_OFFSET: u64 = 1 << 62;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RestoredChunk {
@@ -55,6 +53,12 @@ impl Stream {
             next_offset: self.next,
             stored_offsets: self.named_consumers().map(|it| (it.name, it.offset)).collect(),
         }
+    }
+
+    /// The outline of a copy that ends with its last message, even if the original ends with a gap.
+    pub fn outline_without_gap(&self) -> StreamOutline {
+        let end = self.chunks.back().map_or(0, Chunk::end).max(self.floor);
+        StreamOutline { next_offset: end, last_offset: self.last_offset().min(end), ..self.outline() }
     }
 
     /// How many records the readers of a copy get. Only chunks with batches are read.
@@ -130,13 +134,13 @@ impl Stream {
         Some(())
     }
 
-    fn complete(&mut self, outline: StreamOutline) {
+    fn complete(&mut self, outline: StreamOutline, used: UsedOffsets) {
         self.next = self.next.max(outline.next_offset.min(HIGHEST_OFFSET));
         self.floor = outline.floor.min(self.next);
         self.last_entry = (0, outline.last_offset);
         self.tail.committed.iter_mut().for_each(|it| it.first = it.first.min(outline.last_offset));
         self.restore_names(outline.stored_offsets);
-        self.skip_offsets();
+        (self.skip_to, self.must_jump) = (used.end.min(HIGHEST_OFFSET), used.is_open_ended);
     }
 
     /// Otherwise a stream from a backup that is older than its retention would be emptied at once.
@@ -154,11 +158,16 @@ impl QueueMachine {
         }
     }
 
-    pub(in crate::queue) fn end_stream_restore(&mut self, id: QueueId, outline: StreamOutline) -> QueueReply {
+    pub(in crate::queue) fn end_stream_restore(
+        &mut self,
+        id: QueueId,
+        outline: StreamOutline,
+        used: UsedOffsets,
+    ) -> QueueReply {
         let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
         let is_whole = queue.restore == Restore::Filling && queue.stats().ready == outline.messages;
         if let Some(stream) = queue.stream.as_mut().filter(|_| is_whole) {
-            stream.complete(outline);
+            stream.complete(outline, used);
             queue.restore = Restore::Filled;
         }
         if queue.restore.has_all() { QueueReply::RestoreEnded } else { QueueReply::Stats { stats: queue.stats() } }

@@ -2,6 +2,7 @@
 
 use super::compaction::Cleaned;
 use super::idempotent_producers::{BatchSender, ProducerState, Producers};
+use super::producer_state::BatchPlace;
 use super::state::Stream;
 use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer};
@@ -132,13 +133,14 @@ impl QueueMachine {
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> Result<QueueReply, QueueReply> {
-        let now_ms = self.time_ms;
+        let (now_ms, target) = (self.time_ms, self.jump_target);
         let (stream, batch) = self.touch_stream(queue).zip(message.batch()).ok_or(QueueReply::NoSuchQueue)?;
         if !batch.is_transactional() && stream.open_transaction(batch.producer).is_some() {
             return Err(QueueReply::NotInTransaction);
         }
-        let offset = stream.next;
-        stream.producers.admit(&batch, sender, offset, now_ms).map_err(|reply| stream.with_time(reply, message))?;
+        let offset = stream.offset_after_gap(target);
+        let place = BatchPlace { offset, rewound_to: stream.rewound_to };
+        stream.producers.admit(&batch, sender, place, now_ms).map_err(|reply| stream.with_time(reply, message))?;
         self.append(at, queue, message, effects);
         Ok(match message.awaits_append_time() {
             true => QueueReply::ProducedAt { offset, at_ms: now_ms },

@@ -53,6 +53,8 @@ pub use integrity_checks::StreamDamage;
 pub use merge_small_entries::{Pack, Packer};
 pub use messages_in_log::{Payload, StreamMessage, stored_size};
 pub use named_consumers::{MAX_NAMES, NamedConsumer};
+pub use offset_jump_after_recovery::UsedOffsets;
+pub(crate) use offset_jump_after_recovery::jump_target_in;
 pub use offset_lookup::{StreamStart, StreamSummary};
 pub use producer_state::UseTime;
 pub use record_batch::{BatchHeader, RECORD_TIMESTAMP};

@@ -58,6 +58,21 @@ impl LastUse {
     }
 }
 
+/// Where a batch would be stored.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BatchPlace {
+    pub offset: u64,
+    /// See [`super::Stream::rewound_to`].
+    pub rewound_to: Option<u64>,
+}
+
+impl BatchPlace {
+    /// Whether the stream was recovered since it stored a batch at `earlier`.
+    fn follows_recovery(self, earlier: u64) -> bool {
+        self.rewound_to.is_some_and(|end| earlier < end) || self.offset.saturating_sub(earlier) >= JUMP
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Producer {
     pub used: LastUse,
@@ -69,7 +84,7 @@ pub(super) struct Producer {
 
 impl Producer {
     /// The reply to a batch that must not be stored.
-    pub(super) fn rejection(&self, batch: &BatchHeader, offset: u64) -> Option<QueueReply> {
+    pub(super) fn rejection(&self, batch: &BatchHeader, place: BatchPlace) -> Option<QueueReply> {
         if batch.epoch < self.epoch {
             return Some(QueueReply::StaleEpoch);
         }
@@ -79,8 +94,8 @@ impl Producer {
         }
         let next = last.last().map_or(0, |it| it.sequence.wrapping_add_unsigned(it.count) & i32::MAX);
         // A recovery may have lost the batches in between.
-        let has_jumped = self.last.last().is_some_and(|it| offset.saturating_sub(it.offset) >= JUMP);
-        (batch.sequence != next && !has_jumped).then_some(QueueReply::OutOfSequence)
+        let may_skip = self.last.last().is_some_and(|it| place.follows_recovery(it.offset));
+        (batch.sequence != next && !may_skip).then_some(QueueReply::OutOfSequence)
     }
 
     pub(super) fn add(&mut self, batch: &BatchHeader, offset: u64) {

@@ -35,8 +35,12 @@ pub struct Stream {
     pub(super) open_since_ms: Option<u64>,
     /// The first message that arrived while the group was without cluster time.
     pub(super) no_cluster_time_from: Option<u64>,
-    /// Offsets from `next` on may have named other messages. The next entry skips them.
+    /// Offsets from `next` on may have named other messages. The next record skips them.
     pub(super) must_jump: bool,
+    /// The next record gets at least this offset.
+    pub(super) skip_to: u64,
+    /// See [`Stream::rewound_to`].
+    pub(super) rewound_to: Option<u64>,
     /// When its restore in place was completed, or 0. No age counts from an earlier time.
     pub(super) restored_ms: u64,
     pub(super) names: NamedConsumers,
@@ -83,6 +87,8 @@ impl Stream {
             open_since_ms: None,
             no_cluster_time_from: None,
             must_jump: false,
+            skip_to: 0,
+            rewound_to: None,
             restored_ms: 0,
             names: NamedConsumers::default(),
             producers: Producers::default(),

@@ -60,6 +60,11 @@ impl OpenTransaction {
         self.runs.first().map_or(0, |run| run.first)
     }
 
+    /// The offset after its last record.
+    pub fn end(&self) -> u64 {
+        self.runs.last().map_or(0, |run| run.end)
+    }
+
     fn bytes(&self) -> u64 {
         OPEN_BYTES + (self.user.len() + size_of_val(&self.runs[..])) as u64
     }
@@ -218,7 +223,8 @@ impl QueueMachine {
         let (stream, batch) = self.stream(queue).zip(message.batch()).ok_or(QueueReply::NoSuchQueue)?;
         stream.check_transaction(&batch, from)?;
         let has_tail = self.version >= MachineVersion::COMMITTED_TAILS;
-        let (first, committed, now_ms) = (stream.next, stream.last_committed(), self.time_ms);
+        let first = stream.offset_after_gap(self.jump_target);
+        let (committed, now_ms) = (stream.last_committed(), self.time_ms);
         let reply = self.produce(at, queue, Some(&from.sender), message, effects)?;
         if let Some(stream) = self.touch_stream(queue).filter(|stream| stream.next > first) {
             stream.tail.committed = has_tail.then_some(committed);
