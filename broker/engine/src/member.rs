@@ -423,7 +423,7 @@ impl Member {
                 &self.cx,
             );
             self.clients.tick_hang_ups(&mut self.cluster, &mut self.cx);
-            self.clients.consumers.tick_timeouts(&mut self.clients.connections, &self.cluster, &self.cx);
+            self.clients.consumer_context().tick_timeouts(&mut self.cluster, &mut self.cx);
             self.clients.publishers.tick_replies(&mut self.clients.connections, &self.cluster, &mut self.cx);
             self.clients.tick_deletions(&mut self.cluster, &mut self.cx);
             self.backup_recovery.queue_recovery.tick(&self.placement, &mut self.cluster, &mut self.cx);
@@ -464,6 +464,7 @@ impl Member {
             self.backup_recovery.backup.drive_barrier(&mut self.cluster, &mut self.cx);
             self.backup_recovery.backup.drive_sealing(&mut self.cluster, &mut self.cx);
             self.backup_recovery.archive.tick(&mut self.cluster, &mut self.cx);
+            self.cluster.record_compatibility(&self.cx);
             self.cluster.check_ready(&mut self.cx);
             self.cluster.readiness.catch_up.tick(&self.cluster.replicas, &mut self.cx);
             self.tick_shutdown();
@@ -544,6 +545,11 @@ impl Member {
     /// Returns the name that was set for the cluster, or else its id.
     pub fn cluster_name(&self) -> String {
         self.cluster.cluster_name()
+    }
+
+    /// The value that is in effect, as far as this member knows.
+    pub fn rabbitmq_compatibility(&self) -> holdfast_machines::meta::RabbitmqCompatibility {
+        self.cluster.rabbitmq_compatibility()
     }
 
     pub fn subject_names(&self, subject: Subject) -> SubjectNames {

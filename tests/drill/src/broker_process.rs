@@ -89,6 +89,7 @@ impl Member {
             source: None,
             shovels: None,
             peer_compression: None,
+            rabbitmq_compatibility: Default::default(),
             avoid_slow_members: None,
             log_level: None,
             advertise: Advertise { peer: member.advertised(), ..Advertise::default() },

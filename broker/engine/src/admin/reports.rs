@@ -255,6 +255,7 @@ impl Member {
             stores_verifiers: super::storable_password_hashes::stores_verifiers(self.cluster.metadata(), &self.cx),
             holds_machine_version: self.cx.config.holds_version,
             machine_version: self.cluster.metadata().map(|meta| meta.version().0),
+            rabbitmq_compatibility: self.cluster.rabbitmq_compatibility().name().map(str::to_owned),
             state: match (own, self.cluster.readiness.was_ready()) {
                 (None, _) => MemberState::Blank,
                 (Some(_), false) => MemberState::Joining,

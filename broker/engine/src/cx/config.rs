@@ -4,6 +4,7 @@ use holdfast_machines::MachineVersion;
 use holdfast_manifests::member_identity::MemberUuid;
 use std::collections::BTreeMap;
 
+use holdfast_machines::meta::RabbitmqCompatibility;
 use holdfast_machines::time::Duration;
 use holdfast_replica::HostConfig;
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,8 @@ pub struct MemberConfig {
     pub holds_version: bool,
     /// Whether this member gives up its leaderships while it is much slower than its peers.
     pub avoids_slow_members: bool,
+    /// What this member's configuration says. The metadata has the value that is in effect.
+    pub rabbitmq_compatibility: RabbitmqCompatibility,
     /// The server version that clients see.
     pub version: String,
     /// The largest accepted message body, in bytes.
@@ -80,6 +83,7 @@ pub struct LiveConfig {
     pub avoids_slow_members: bool,
     pub budgets: Budgets,
     pub compression: Compression,
+    pub rabbitmq_compatibility: RabbitmqCompatibility,
     pub topic_defaults: holdfast_kafka::topics::TopicDefaults,
     pub cache_bytes: usize,
     pub copy_bytes_per_second: u64,
@@ -92,6 +96,7 @@ impl MemberConfig {
             avoids_slow_members: self.avoids_slow_members,
             budgets: self.budgets,
             compression: self.compression,
+            rabbitmq_compatibility: self.rabbitmq_compatibility,
             topic_defaults: self.topic_defaults,
             cache_bytes: self.replication.cache_bytes,
             copy_bytes_per_second: self.replication.copy_bytes_per_second,
@@ -103,6 +108,7 @@ impl MemberConfig {
         self.avoids_slow_members = live.avoids_slow_members;
         self.budgets = Budgets { topology_when_short: self.budgets.topology_when_short, ..live.budgets };
         self.compression = live.compression;
+        self.rabbitmq_compatibility = live.rabbitmq_compatibility;
         self.topic_defaults = live.topic_defaults;
         self.replication.cache_bytes = live.cache_bytes;
         self.replication.copy_bytes_per_second = live.copy_bytes_per_second;
@@ -174,6 +180,7 @@ impl Default for MemberConfig {
             supports: MachineVersion::NEWEST,
             holds_version: false,
             avoids_slow_members: true,
+            rabbitmq_compatibility: RabbitmqCompatibility::Unset,
             version: env!("CARGO_PKG_VERSION").into(),
             max_message_bytes: 128 << 20,
             frame_max: 131_072,

@@ -65,6 +65,7 @@ mod queue_recovery;
 mod queue_recovery_races;
 mod quota_workers;
 mod quotas;
+mod rabbitmq_compatibility;
 mod rebalance;
 mod recovery_points;
 mod regex_limits;

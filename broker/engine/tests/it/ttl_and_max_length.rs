@@ -12,7 +12,7 @@ use holdfast_machines::time::Duration;
 
 const QUEUE: RaftGroupId = RaftGroupId(1);
 
-fn declare(
+pub(crate) fn declare(
     client: &mut Client,
     cluster: &mut Cluster,
     queue: &str,

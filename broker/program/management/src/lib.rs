@@ -74,6 +74,12 @@ struct Management {
     dry_run: Option<Arc<Mutex<DryRun>>>,
 }
 
+impl Management {
+    fn rabbitmq_behaviour(&self) -> holdfast_machines::meta::RabbitmqBehaviour {
+        self.clients.metrics().rabbitmq_compatibility.get().behaviour()
+    }
+}
+
 type Shared = State<Arc<Management>>;
 type ApiResult = Result<Response, Refusal>;
 

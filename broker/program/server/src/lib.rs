@@ -30,9 +30,6 @@ pub mod security;
 pub mod storage;
 pub mod threads;
 
-/// The version of RabbitMQ whose APIs a member offers. Tools use this version to decide how they behave.
-pub const RABBITMQ_VERSION: &str = "3.13.0";
-
 /// RabbitMQ's plugins whose work a member does.
 pub const BUILT_IN_PLUGINS: [&str; 15] = [
     "rabbitmq_amqp1_0",

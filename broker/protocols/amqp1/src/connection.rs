@@ -196,6 +196,7 @@ impl Amqp1 {
                     link.drained(&mut self.transport, session);
                 }
             }
+            LinkEvent::TimedOut { through_tag } => self.time_out(channel, through_tag, session),
             LinkEvent::Closed => self.channel_ended(channel, None, session),
         }
     }

@@ -221,10 +221,11 @@ impl RequestedSource {
             arguments = stream_arguments(filters)?;
             // A stream's consumer must have a prefetch. The link's credit is the real limit.
             session.set_prefetch(channel, u16::MAX);
-        } else if let Some(priority) =
-            field_of(attach.properties.get("rabbitmq:priority")).filter(|it| *it != FieldValue::Void)
-        {
-            arguments.push(("x-priority", priority));
+        } else {
+            let property = |name| field_of(attach.properties.get(name)).filter(|it| *it != FieldValue::Void);
+            arguments.extend(property("rabbitmq:priority").map(|priority| ("x-priority", priority)));
+            let timeout = property("rabbitmq:consumer-timeout").filter(|_| session.config().reads_link_timeouts);
+            arguments.extend(timeout.map(|timeout| ("x-consumer-timeout", timeout)));
         }
         let consume = Method::BasicConsume {
             queue: queue.clone(),

@@ -17,8 +17,6 @@ use crate::error::{Amqp1Error, invalid, required, unexpected};
 use crate::message_conversion::table_of;
 use crate::session_flow_control::max_channels;
 
-/// RabbitMQ's clients demand 4.0, and renew tokens from 4.1 on.
-const COMPATIBLE_VERSION: &str = "4.1.0";
 /// Links without a target address, paired links for management, and the shared subscriptions of JMS. Clients use these
 /// only if the broker offers them.
 const CAPABILITIES: [&str; 3] = ["ANONYMOUS-RELAY", "LINK_PAIR_V1_0", "SHARED-SUBS"];
@@ -103,7 +101,7 @@ impl Amqp1 {
             ("cluster_name", &cluster),
             ("node", &self.member),
             ("product", "RabbitMQ"),
-            ("version", COMPATIBLE_VERSION),
+            ("version", session.config().versions.amqp1),
         ]
         .map(|(name, value)| [OutValue::Symbol(name), OutValue::Text(value)]);
         // Tells the client to wait for the `close` before it reports success.

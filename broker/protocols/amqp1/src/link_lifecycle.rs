@@ -470,6 +470,9 @@ impl Amqp1 {
             Stage::Closing(_) | Stage::Detached => return,
         }
         if let Some(outbound) = self.outbound.remove(&channel) {
+            if fault.is_none() && link.client_detach.is_some() {
+                outbound.leave_unsettled(&self.transport, session);
+            }
             outbound.end(fault.as_ref(), &mut self.transport, session);
         }
         match link.owned.take() {

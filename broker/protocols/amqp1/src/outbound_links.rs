@@ -10,7 +10,7 @@
 //! The client's credit is passed on to the queue, so few deliveries are parked. But the queue may be on another member,
 //! and deliveries can be on their way when the client lowers its credit.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
@@ -23,6 +23,7 @@ use crate::connection::Amqp1;
 use crate::error::{Amqp1Error, invalid, over_limit, required};
 use crate::link_lifecycle::Attach;
 use crate::management_and_txn_requests::MAX_REQUESTS;
+use crate::message_conversion::delivery_time_ms;
 use crate::session_flow_control::{Lane, LinkNumbers, Transport, Unsettled};
 use crate::transactions::TransactionId;
 
@@ -105,19 +106,28 @@ pub(crate) struct Outbound {
     leaving: Option<OutgoingDelivery>,
     /// It is in its lane's list of links that wait for the window.
     is_stalled: bool,
+    /// The highest tag that has exceeded the consumer timeout.
+    timed_out_through: u64,
+    /// How many of those deliveries the client has yet to settle. Until it has, it gets no others.
+    timed_out: usize,
 }
 
-/// `None` for a state that is no outcome, such as `received`. `Requeue` counts as a failed delivery, and `Return` does
+/// `None` for a state that is no outcome, such as `received`. `Requeue` counts as a failed delivery, and `Release` does
 /// not.
 fn outcome_of(state: Value) -> Option<Outcome> {
-    let [has_failed, is_undeliverable] = state.fields().map(Value::is_true);
+    let [has_failed, is_undeliverable, annotations] = state.fields();
+    let (has_failed, is_undeliverable) = (has_failed.is_true(), is_undeliverable.is_true());
     match state.kind()? {
         Kind::Accepted => Some(Outcome::Ack),
         Kind::Rejected => Some(Outcome::Reject),
         // A queue cannot keep a message from one consumer, so `undeliverable-here` dead-letters it.
         Kind::Modified if is_undeliverable => Some(Outcome::Reject),
-        Kind::Modified if has_failed => Some(Outcome::Requeue),
-        Kind::Modified | Kind::Released => Some(Outcome::Return),
+        Kind::Modified => Some(match delivery_time_ms(annotations) {
+            Some(until_ms) => Outcome::Delay { until_ms, has_failed },
+            None if has_failed => Outcome::Requeue,
+            None => Outcome::Release,
+        }),
+        Kind::Released => Some(Outcome::Release),
         _ => None,
     }
 }
@@ -152,6 +162,8 @@ impl Outbound {
             parked: VecDeque::new(),
             leaving: None,
             is_stalled: false,
+            timed_out_through: 0,
+            timed_out: 0,
         }
     }
 
@@ -164,7 +176,43 @@ impl Outbound {
 
     /// The client has taken credit back. Other consumers can have these, but a stream would not deliver them again.
     fn has_surplus(&self) -> bool {
-        self.feed == Some(Feed::Queue) && self.parked.len() > self.credit as usize
+        self.feed == Some(Feed::Queue) && self.parked.len() > self.usable_credit() as usize
+    }
+
+    fn usable_credit(&self) -> u32 {
+        if self.timed_out > 0 { 0 } else { self.credit }
+    }
+
+    /// Tells the client that the broker has released these deliveries. They stay unsettled, as in RabbitMQ, so that the
+    /// client's outcomes show when it works again.
+    fn time_out(&mut self, through_tag: u64, transport: &mut Transport, session: &mut Session) {
+        let LinkNumbers { lane, channel, .. } = self.numbers;
+        let is_new = |it: &Unsettled| it.channel == channel && it.tag > self.timed_out_through && it.tag <= through_tag;
+        let unsettled = transport.lanes.get(&lane).into_iter().flat_map(|state| &state.unsettled);
+        let ids: Vec<u32> = unsettled.filter(|(_, it)| is_new(it)).map(|(id, _)| *id).collect();
+        self.timed_out_through = self.timed_out_through.max(through_tag);
+        self.timed_out += ids.len();
+        for run in ids.chunk_by(|id, next| id + 1 == *next) {
+            let [first, last] = [run[0], run[run.len() - 1]].map(OutValue::Uint);
+            let released = OutValue::Composite(Kind::Released, &[]);
+            let fields = [OutValue::Bool(false), first, last, OutValue::Bool(false), released];
+            transport.send(lane, Kind::Disposition, &fields, session);
+        }
+        // Parked deliveries may have timed out too, and must not reach the client then.
+        if self.parked.front().is_some_and(|it| it.tag.is_some_and(|tag| tag <= through_tag)) {
+            self.give_back(0, transport, session);
+        }
+        self.outdate_grant();
+        self.advance(transport, session);
+    }
+
+    /// The client has detached the link without settling these deliveries.
+    pub fn leave_unsettled(&self, transport: &Transport, session: &mut Session) {
+        let LinkNumbers { lane, channel, .. } = self.numbers;
+        let state = transport.lanes.get(&lane).filter(|_| self.unsettled > 0);
+        for delivery in state.into_iter().flat_map(|it| it.unsettled.values()).filter(|it| it.channel == channel) {
+            session.settle(channel, delivery.tag, Outcome::Detach);
+        }
     }
 
     /// The client has granted `credit` when it had seen `count` deliveries.
@@ -172,6 +220,10 @@ impl Outbound {
         // Some clients count the deliveries of an unfinished drain in advance.
         let under_way = self.count.wrapping_sub(count).cast_signed();
         (self.credit, self.drains) = (credit.saturating_add_signed(under_way.saturating_neg()), drains);
+        self.outdate_grant();
+    }
+
+    fn outdate_grant(&mut self) {
         self.grant =
             if let Grant::Draining { .. } = self.grant { Grant::Draining { is_outdated: true } } else { Grant::Untold };
     }
@@ -181,7 +233,7 @@ impl Outbound {
         self.grant =
             if self.grant == (Grant::Draining { is_outdated: false }) { Grant::Drained } else { Grant::Untold };
         if self.has_surplus() {
-            self.give_back(self.credit as usize, transport, session);
+            self.give_back(self.usable_credit() as usize, transport, session);
         }
         self.advance(transport, session);
     }
@@ -276,7 +328,7 @@ impl Outbound {
             }
             Some(_) if self.grant == Grant::Untold => {
                 // Parked deliveries will use a part of the credit.
-                let total = self.received + u64::from(self.credit).saturating_sub(self.parked.len() as u64);
+                let total = self.received + u64::from(self.usable_credit()).saturating_sub(self.parked.len() as u64);
                 session.grant(self.numbers.channel, Credit { total, drains: self.drains });
                 self.grant = if self.drains { Grant::Draining { is_outdated: false } } else { Grant::Told };
             }
@@ -326,7 +378,7 @@ impl Outbound {
 
     /// `None` if no frame can leave.
     fn send_frame(&mut self, transport: &mut Transport, session: &mut Session) -> Option<()> {
-        let has_work = self.leaving.is_some() || (self.credit > 0 && !self.parked.is_empty());
+        let has_work = self.leaving.is_some() || (self.usable_credit() > 0 && !self.parked.is_empty());
         let LinkNumbers { lane, handle, channel } = self.numbers;
         let state = transport.lanes.get_mut(&lane).filter(|_| has_work && session.takes_deliveries())?;
         if state.window == 0 {
@@ -385,6 +437,18 @@ impl Outbound {
 }
 
 impl Amqp1 {
+    /// A commit must not succeed for messages that are back in their queue. So a connection with transactions loses the
+    /// link, which fails those that have consumed from it.
+    pub(crate) fn time_out(&mut self, channel: u16, through_tag: u64, session: &mut Session) {
+        if self.transactions.were_used() {
+            let fault =
+                Amqp1Error::new("amqp:precondition-failed", "a delivery was not settled within the consumer timeout");
+            self.end_link(channel, Some(fault), session);
+        } else if let Some(link) = self.outbound.get_mut(&channel) {
+            link.time_out(through_tag, &mut self.transport, session);
+        }
+    }
+
     /// Lets the links that wait for the session's window go on.
     pub(crate) fn use_window(&mut self, lane: u16, session: &mut Session) -> Result<(), Refusal> {
         while let Some(channel) =
@@ -410,11 +474,16 @@ impl Amqp1 {
         }
         let first = required("first", first.uint())?;
         let last = last.uint().unwrap_or(first);
+        let mut late = BTreeSet::new();
         // A range may span billions of ids, so only those that are unsettled are visited.
         for range in id_ranges(first, last)?.into_iter().flatten() {
             for (_, delivery) in unsettled.extract_if(range, |_, _| true) {
                 let Some(link) = self.outbound.get_mut(&delivery.channel) else { continue };
                 link.unsettled -= 1;
+                if delivery.tag <= link.timed_out_through {
+                    link.timed_out = link.timed_out.saturating_sub(1);
+                    late.insert(delivery.channel);
+                }
                 let outcome = outcome.or(link.default_outcome).unwrap_or(Outcome::Requeue);
                 match transaction {
                     Some(id) => self.transactions.settle(id, delivery, outcome, session),
@@ -432,6 +501,14 @@ impl Amqp1 {
                 OutValue::Raw(state.raw),
             ];
             self.transport.send(lane, Kind::Disposition, &fields, session);
+        }
+        for channel in late {
+            if transaction.is_some() {
+                self.time_out(channel, 0, session);
+            } else if let Some(link) = self.outbound.get_mut(&channel).filter(|link| link.timed_out == 0) {
+                link.outdate_grant();
+                link.advance(&mut self.transport, session);
+            }
         }
         Ok(())
     }

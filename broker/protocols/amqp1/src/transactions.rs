@@ -96,6 +96,10 @@ fn unknown() -> Amqp1Error {
 }
 
 impl Transactions {
+    pub fn were_used(&self) -> bool {
+        self.last != TransactionId::default()
+    }
+
     /// Clients need not wait for the outcome of a publish, so one that fails also fails the commit.
     pub fn publish(
         &mut self,

@@ -90,7 +90,7 @@ pub(crate) fn to_message(publish: Publish, sender: Option<i64>, now_ms: Option<u
 fn is_reserved(name: &str) -> bool {
     name.starts_with("x-mqtt-")
         || name.starts_with("x-holdfast-")
-        || ["CC", "BCC", "x-delivery-count", RESPONSE_TOPIC, CORRELATION].contains(&name)
+        || ["CC", "BCC", "x-delivery-count", "x-acquired-count", RESPONSE_TOPIC, CORRELATION].contains(&name)
 }
 
 /// User properties may repeat a name, and must keep their order (§3.3.2.3.7). A table cannot promise that, so the whole

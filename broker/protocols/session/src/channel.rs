@@ -321,7 +321,7 @@ impl Channel {
     /// Returns all unacknowledged deliveries to their queues.
     pub fn recover(&mut self, shared: &mut Shared) -> Result<(), AmqpError> {
         let all = self.unacked.take_up_to(0).unwrap_or_default();
-        settle_all(self.id, shared.config.requeue(), all.into_values(), &mut shared.out);
+        settle_all(self.id, shared.config.requeue(Outcome::Nack), all.into_values(), &mut shared.out);
         self.release(shared)
     }
 

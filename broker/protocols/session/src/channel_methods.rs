@@ -124,10 +124,10 @@ impl Channel {
                 self.settle(delivery_tag, multiple, Outcome::Ack, id, shared)?;
             }
             Method::BasicNack { delivery_tag, multiple, requeue } => {
-                self.settle(delivery_tag, multiple, refused(requeue, shared), id, shared)?;
+                self.settle(delivery_tag, multiple, refused(requeue, Outcome::Nack, shared), id, shared)?;
             }
             Method::BasicReject { delivery_tag, requeue } => {
-                self.settle(delivery_tag, false, refused(requeue, shared), id, shared)?;
+                self.settle(delivery_tag, false, refused(requeue, Outcome::Requeue, shared), id, shared)?;
             }
             Method::BasicQos { prefetch_size, prefetch_count, global } => {
                 if prefetch_size != 0 {
@@ -366,8 +366,8 @@ impl Channel {
     }
 }
 
-fn refused(requeue: bool, shared: &Shared) -> Outcome {
-    if requeue { shared.config.requeue() } else { Outcome::Reject }
+fn refused(requeue: bool, if_requeued: Outcome, shared: &Shared) -> Outcome {
+    if requeue { shared.config.requeue(if_requeued) } else { Outcome::Reject }
 }
 
 fn not_implemented(text: &str, method: MethodId) -> AmqpError {

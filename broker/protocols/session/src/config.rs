@@ -31,6 +31,7 @@ pub struct Config {
     pub cluster_name: String,
     /// Also in the server properties, for links: the cluster's machine version, or 0 if this member does not know it.
     pub machine_version: u32,
+    pub versions: ReportedVersions,
     /// The user named by the client certificate, for EXTERNAL.
     pub external_user: Option<ShortStr>,
     /// The user of clients that log in with ANONYMOUS.
@@ -40,6 +41,8 @@ pub struct Config {
     /// Whether messages that this client returns to their queue count towards the queue's delivery limit. False for the
     /// management API: it looks at messages, but does not process them.
     pub counts_returns: bool,
+    /// Whether AMQP 1.0's link property `rabbitmq:consumer-timeout` has an effect.
+    pub reads_link_timeouts: bool,
     /// Part of the consumer tags that the broker generates. It makes them differ between connections.
     pub tag_seed: u64,
 }
@@ -58,10 +61,12 @@ impl Default for Config {
             mechanisms: vec![Mechanism::Plain, Mechanism::AmqPlain],
             cluster_name: String::from("holdfast"),
             machine_version: 0,
+            versions: ReportedVersions { amqp: "3.13.0", amqp1: "4.1.0", stomp_server: None },
             external_user: None,
             anonymous_user: None,
             anonymous_password: None,
             counts_returns: true,
+            reads_link_timeouts: false,
             tag_seed: 0,
         }
     }
@@ -70,7 +75,13 @@ impl Default for Config {
 /// The RabbitMQ version that the broker claims to be. Some clients choose their behaviour by product name and version.
 /// Kombu, for example, changes the prefetch of running consumers with `global=true` on RabbitMQ 3.3 and later. On other
 /// servers it uses `global=false`, which affects only new consumers.
-const COMPATIBLE_WITH: (&str, &str) = ("RabbitMQ", "3.13.0");
+#[derive(Debug, Clone, Copy)]
+pub struct ReportedVersions {
+    pub amqp: &'static str,
+    pub amqp1: &'static str,
+    /// `None` = Holdfast's own name and version.
+    pub stomp_server: Option<&'static str>,
+}
 
 /// Announced to clients, under RabbitMQ's names.
 const CAPABILITIES: [&str; 9] = [
@@ -87,14 +98,13 @@ const CAPABILITIES: [&str; 9] = [
 
 impl Config {
     /// The outcome of messages that the client returns to their queue.
-    pub(crate) fn requeue(&self) -> Outcome {
-        if self.counts_returns { Outcome::Requeue } else { Outcome::Return }
+    pub(crate) fn requeue(&self, outcome: Outcome) -> Outcome {
+        if self.counts_returns { outcome } else { Outcome::Return }
     }
 
     /// The `server-properties` of `connection.start`.
     pub(crate) fn server_properties(&self) -> FieldTable {
         let capabilities = FieldTable::from_entries(CAPABILITIES.map(|name| (name, FieldValue::Bool(true))));
-        let (product, version) = COMPATIBLE_WITH;
         FieldTable::from_entries([
             ("broker", FieldValue::text("Holdfast")),
             ("broker_version", FieldValue::text(env!("CARGO_PKG_VERSION"))),
@@ -106,8 +116,8 @@ impl Config {
             ("holdfast_machine_version", FieldValue::I32(self.machine_version.cast_signed())),
             ("information", FieldValue::text("Licensed under the Apache License 2.0")),
             ("platform", FieldValue::text("Rust")),
-            ("product", FieldValue::text(product)),
-            ("version", FieldValue::text(version)),
+            ("product", FieldValue::text("RabbitMQ")),
+            ("version", FieldValue::text(self.versions.amqp)),
         ])
         .unwrap_or_default()
     }

@@ -193,6 +193,14 @@ pub enum Outcome {
     Reject,
     /// Returned to its position in the queue because it was never sent to the client.
     Return,
+    /// Requeued by `basic.nack` or `basic.recover`. The engine decides whether that counts as a failure.
+    Nack,
+    /// Requeued by a client that says that the delivery has not failed.
+    Release,
+    /// As `Requeue` or `Release`, with the time before which the client wants no redelivery, in milliseconds since 1970.
+    Delay { until_ms: u64, has_failed: bool },
+    /// Left unsettled by a client that has detached its link. The channel closes next.
+    Detach,
 }
 
 /// Consecutive deliveries of one queue to one consumer, identified by the engine's numbers.

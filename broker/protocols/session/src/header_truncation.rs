@@ -19,7 +19,7 @@ const CUTS: [Cut; 7] = [
     without_copied_keys,
     |headers, _| without(headers, |name| name.starts_with("x-first-death-") || name.starts_with("x-last-death-")),
     |headers, _| without(headers, |name| name == HISTORY),
-    |headers, _| without(headers, |name| name == "x-delivery-count"),
+    |headers, _| without(headers, |name| name == "x-delivery-count" || name == "x-acquired-count"),
     |headers, _| without(headers, |name| name == "x-stream-offset"),
 ];
 

@@ -13,6 +13,7 @@ mod close_channel_on_error;
 mod config;
 mod confirms;
 mod connection;
+mod consumer_timeouts;
 mod drain_after_disconnect;
 mod engine_request_types;
 mod error;
@@ -28,7 +29,7 @@ mod protocol_differences;
 mod sasl;
 mod unacked;
 
-pub use config::Config;
+pub use config::{Config, ReportedVersions};
 pub use connection::Connection;
 pub use engine_request_types::{
     Call, ChannelId, Credentials, Delivery, LostReason, Mechanism, Outcome, Publish, QueuePosition, Refusal, Reply,

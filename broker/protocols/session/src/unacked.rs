@@ -90,6 +90,13 @@ impl Unacked {
         self.runs.values()
     }
 
+    /// The tag of a consumer's last unacknowledged delivery whose number is at most `number`.
+    pub fn last_tag_up_to(&self, consumer: u32, number: u64) -> Option<u64> {
+        let (first, run) =
+            self.runs.iter().rfind(|(_, run)| run.handle.consumer == consumer && run.handle.number <= number)?;
+        Some(first + (number - run.handle.number).min(run.count - 1))
+    }
+
     /// Removes one delivery. Returns `None` if the tag is unknown.
     pub fn take(&mut self, tag: u64) -> Option<Handle> {
         let (first, run) = self.run_of(tag)?;

@@ -27,6 +27,7 @@ const VERSIONS: [(&str, Version); 3] = [("1.2", Version::V12), ("1.1", Version::
 const MIN_HEARTBEAT_MS: u32 = 1000;
 /// `CONNECT` needs no body, so a client that has not logged in gets little memory for one.
 const MAX_LOGIN_BODY_BYTES: u64 = 1024;
+const SERVER: &str = concat!("Holdfast/", env!("CARGO_PKG_VERSION"));
 
 /// How the current frame continues once its calls have ended.
 #[derive(Debug)]
@@ -151,7 +152,7 @@ impl Stomp {
         session.set_heartbeats(u64::from(wants_ms) * 1000 / 2, u64::from(sends_ms) * 1000 * 2);
         self.connected = Some(
             Frame::new("CONNECTED")
-                .with("server", concat!("Holdfast/", env!("CARGO_PKG_VERSION")))
+                .with("server", session.config().versions.stomp_server.unwrap_or(SERVER))
                 .with("session", session_name(session))
                 .with("heart-beat", format!("{wants_ms},{sends_ms}"))
                 .with("version", name),

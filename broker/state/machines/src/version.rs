@@ -179,6 +179,10 @@ impl MachineVersion {
     /// A stream's offsets jump only with its next record. The metadata remember where deleted streams ended, and the gap
     /// that a user has chosen for a recovery ([`crate::meta::OffsetsCommand`]).
     pub const OFFSET_GAPS: MachineVersion = MachineVersion(13);
+    /// Adds [`crate::meta::MetaCommand::RecordCompatibility`], and what its values need: released and delayed returns
+    /// ([`crate::queue::Outcome`]), their count in messages and deliveries, and retry types. Policies take
+    /// RabbitMQ 4.3's `consumer-disconnected-timeout`.
+    pub const RABBITMQ_COMPATIBILITY: MachineVersion = MachineVersion(13);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(13);
 }

@@ -55,6 +55,9 @@ pub struct Health {
     /// Whether the member keeps the machine version from rising; see `POST /v1/machine-version/release`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub holds_machine_version: bool,
+    /// The RabbitMQ version that the cluster imitates, such as `4.3`. None while `rabbitmqCompatibility` is not in effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rabbitmq_compatibility: Option<String>,
     /// None unless the member follows a file with [`crate::LiveSettings`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings: Option<crate::SettingsStatus>,

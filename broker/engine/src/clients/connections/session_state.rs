@@ -338,6 +338,7 @@ impl Connections {
         if anonymous_user.is_some() {
             mechanisms.push(Mechanism::Anonymous);
         }
+        let behaviour = cluster.rabbitmq_behaviour();
         let config = Config {
             channel_max: cx.config.channel_max,
             frame_max: cx.config.frame_max,
@@ -349,6 +350,12 @@ impl Connections {
             cluster_name: cluster.cluster_name(),
             machine_version: version_for_links(cluster.metadata(), &cluster.freshness, cx)
                 .map_or(0, |version| version.0),
+            versions: holdfast_session::ReportedVersions {
+                amqp: behaviour.version,
+                amqp1: behaviour.amqp1_version,
+                stomp_server: behaviour.stomp_server,
+            },
+            reads_link_timeouts: behaviour.timeouts_cancel_consumers,
             external_user,
             anonymous_user,
             anonymous_password: cx.config.anonymous_password.clone(),

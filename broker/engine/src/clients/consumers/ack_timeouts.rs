@@ -1,5 +1,6 @@
 //! Closes the channels of consumers that do not acknowledge in time (`x-consumer-timeout`, `consumer-timeout`). Their
-//! messages return to the queues.
+//! messages return to the queues. A cluster that imitates RabbitMQ 4.3 releases the overdue messages and stops only the
+//! consumer, if its client can be told so.
 //!
 //! Every message that a client holds counts from its delivery, even if its consumer has ended or the limit came later.
 //! The times of deliveries are therefore recorded with and without a limit.
@@ -10,15 +11,16 @@ use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::ids::{ConsumerId, QueueId};
 use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::planted_bug;
-use holdfast_machines::queue::Delivery;
+use holdfast_machines::queue::{Delivery, Outcome, QueueCommand, Span};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::Refusal;
 
 use crate::clients::connections::session_state::Client;
-use crate::clients::consumers::{Consumer, place_of};
+use crate::clients::consumers::{Consumer, ConsumerContext, place_of};
 use crate::clients::{Connections, Consumers};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::peer_protocol::raft_group_ids::group_of;
 
 /// Deliveries within this fraction of the time limit share one record. A channel may therefore be closed up to 1/16 of
 /// the limit too late.
@@ -60,6 +62,17 @@ pub(crate) struct AckTimeout {
     /// 0 = no limit.
     limit_ms: u64,
     sent: VecDeque<SentRange>,
+    /// Its client was told that a timeout has cancelled the consumer, so later timeouts need not close the channel.
+    has_cancelled: bool,
+}
+
+/// A consumer or `basic.get` whose deliveries up to the number `through` have timed out.
+struct Overdue {
+    id: ConsumerId,
+    queue: QueueId,
+    through: u64,
+    limit_ms: u64,
+    has_cancelled: bool,
 }
 
 impl AckTimeout {
@@ -114,10 +127,18 @@ impl AckTimeout {
         }
         false
     }
+
+    /// Forgets the overdue deliveries, after [`AckTimeout::is_over`] has found some.
+    fn take_overdue(&mut self, id: ConsumerId, queue: QueueId, now: Instant) -> Overdue {
+        let count = self.sent.partition_point(|sent| now.since(sent.last_at) >= self.limit());
+        let through = self.sent.drain(..count).next_back().map_or(0, |sent| sent.last);
+        Overdue { id, queue, through, limit_ms: self.limit_ms, has_cancelled: self.has_cancelled }
+    }
 }
 
 /// The time limit for messages of a queue: the consumer's own argument, or else that of the queue. 0 = no limit.
 fn timeout_ms(queue: QueueId, own_timeout_ms: Option<u64>, metadata: Option<&MetaMachine>) -> u64 {
+    let own_timeout_ms = own_timeout_ms.filter(|_| metadata.is_none_or(|meta| meta.has_consumer_timeouts(queue)));
     own_timeout_ms.or_else(|| metadata?.consumer_timeout_ms(queue)).unwrap_or_default()
 }
 
@@ -168,7 +189,8 @@ impl Consumers {
     /// Records the time of a message from `basic.get`.
     pub(in crate::clients) fn time_got(&mut self, delivery: &Delivery, cluster: &Cluster, cx: &Cx) {
         let sent = VecDeque::from([SentRange { last: delivery.number, first_at: cx.now, last_at: cx.now }]);
-        let timeout = AckTimeout { limit_ms: timeout_ms(delivery.queue, None, cluster.metadata()), sent };
+        let timeout =
+            AckTimeout { limit_ms: timeout_ms(delivery.queue, None, cluster.metadata()), sent, has_cancelled: false };
         self.add_holder(UnackedHolder { id: delivery.consumer, queue: delivery.queue, own_timeout_ms: None, timeout });
     }
 
@@ -206,7 +228,7 @@ impl Consumers {
         *kept = timed.len() + others.len();
     }
 
-    pub(crate) fn tick_timeouts(&mut self, connections: &mut Connections, cluster: &Cluster, cx: &Cx) {
+    fn find_overdue(&mut self, connections: &mut Connections, cluster: &Cluster, cx: &Cx) -> Vec<Overdue> {
         self.tidy_holders(connections);
         let mut late = Vec::new();
         self.holders.timed.retain_mut(|UnackedHolder { id, queue, timeout, .. }| {
@@ -216,11 +238,11 @@ impl Consumers {
                 cluster.metadata()?.queue(*queue).filter(|_| id.boot() == cluster.local.boot())?;
                 connections.connected.get(&conn)?.session.oldest_unacked(channel, id.number)
             };
-            let is_over = timeout.is_over(cx.now, oldest);
-            late.extend(is_over.then_some((*id, timeout.limit_ms)));
-            !is_over && !timeout.sent.is_empty()
+            if timeout.is_over(cx.now, oldest) {
+                late.push(timeout.take_overdue(*id, *queue, cx.now));
+            }
+            !timeout.sent.is_empty()
         });
-        late.iter().for_each(|(id, limit_ms)| acknowledged_too_late(id, *limit_ms, connections, cx));
         for id in self.timed.take_due(cx.now) {
             let (conn, channel) = place_of(&id);
             let Some(client) = connections.connected.get_mut(&conn).filter(|_| id.boot() == cluster.local.boot())
@@ -228,16 +250,70 @@ impl Consumers {
                 continue;
             };
             let consumer = client.channels.get_mut(&channel).and_then(|open| open.consumers.get_mut(&id.number));
-            let Some(timeout) = consumer.and_then(|consumer| consumer.timeout.as_mut()) else { continue };
+            let Some(Consumer { queue, timeout: Some(timeout), .. }) = consumer else { continue };
             let session = &client.session;
-            let is_over = timeout.is_over(cx.now, || session.oldest_unacked(channel, id.number));
+            if timeout.is_over(cx.now, || session.oldest_unacked(channel, id.number)) {
+                late.push(timeout.take_overdue(id, *queue, cx.now));
+            }
             let oldest = timeout.sent.front().map_or(cx.now, |sent| sent.last_at);
             self.timed.set(id, Instant(oldest.0.saturating_add(timeout.limit_ms.saturating_mul(1000))));
-            if is_over {
-                let limit_ms = timeout.limit_ms;
-                acknowledged_too_late(&id, limit_ms, connections, cx);
+        }
+        late
+    }
+}
+
+impl ConsumerContext<'_> {
+    pub(crate) fn tick_timeouts(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        for overdue in self.consumers.find_overdue(self.connections, cluster, cx) {
+            let keeps_channel =
+                cluster.rabbitmq_behaviour().timeouts_cancel_consumers && self.release_overdue(&overdue, cluster, cx);
+            if !keeps_channel {
+                acknowledged_too_late(&overdue.id, overdue.limit_ms, self.connections, cx);
             }
         }
+    }
+
+    /// Stops the consumer, and requeues its overdue messages without a failure. The session still accepts their
+    /// acknowledgements, which have no effect. Returns false if only closing the channel can tell the client.
+    fn release_overdue(&mut self, overdue: &Overdue, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        let &Overdue { id, queue, through, has_cancelled, .. } = overdue;
+        let Some(group) = cluster.metadata().and_then(|meta| group_of(meta, queue)) else { return false };
+        let is_told = has_cancelled || self.stop_overdue_consumer(overdue, cluster, cx);
+        let spans = vec![Span { first: 0, last: through }];
+        self.commands.notify(
+            group,
+            QueueCommand::Settle { queue, consumer: id, spans, outcome: Outcome::Release },
+            cluster,
+        );
+        is_told
+    }
+
+    fn stop_overdue_consumer(&mut self, overdue: &Overdue, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        let &Overdue { id, queue, through, .. } = overdue;
+        let (conn, channel) = place_of(&id);
+        let is_running = self.connections.consumer_mut(&id, cluster).is_some();
+        let Some(client) = self.connections.connected.get_mut(&conn).filter(|_| is_running) else { return false };
+        if client.session.needs().credit {
+            // A consumer that only gives up its credit would stay the active one, or keep its message groups.
+            let holds_others_up = cluster.metadata().is_some_and(|meta| {
+                meta.grouping_of(queue).is_some() || meta.settings_of(queue).is_some_and(|(_, it)| it.single_active)
+            });
+            if !holds_others_up {
+                client.session.deliveries_timed_out(channel, id.number, through);
+                self.connections.touch(conn);
+            }
+            return !holds_others_up;
+        }
+        // The cancellation would delete an auto-delete queue, together with the overdue messages.
+        let is_kept = cluster.metadata().and_then(|meta| meta.queue(queue)).is_some_and(|info| !info.auto_delete);
+        if !is_kept || !client.session.continues_after_cancel(channel) {
+            return false;
+        }
+        if let Some(timeout) = self.connections.consumer_mut(&id, cluster).and_then(|it| it.timeout.as_mut()) {
+            timeout.has_cancelled = true;
+        }
+        self.end_consumer(id, cluster, cx);
+        true
     }
 }
 
@@ -259,7 +335,7 @@ mod tests {
 
     #[test]
     fn only_messages_unacked_for_the_whole_limit_time_out() {
-        let mut timeout = AckTimeout { limit_ms: 1_600, sent: VecDeque::new() };
+        let mut timeout = AckTimeout { limit_ms: 1_600, ..AckTimeout::default() };
         let at = |ms: u64| Instant(ms * 1000);
         (1..=400).for_each(|number| timeout.sent(number, at(number)));
         assert!(timeout.sent.len() <= 5, "what was sent within 100 ms is remembered together");

@@ -2,6 +2,7 @@
 //! that end.
 
 use holdfast_machines::ids::{ConsumerId, QueueId};
+use holdfast_machines::meta::RabbitmqBehaviour;
 use holdfast_machines::queue::{Outcome, QueueCommand, Span};
 use holdfast_session::{ChannelId, Settle};
 
@@ -75,13 +76,8 @@ impl ConsumerContext<'_> {
         // capacity in them by settling, so it is read again.
         client.waits_for.take_if(|full| *full == group);
         let consumer = client.consumer_id(settle.channel, settle.consumer);
-        let outcome = match settle.outcome {
-            holdfast_session::Outcome::Ack | holdfast_session::Outcome::Sent => Outcome::Ack,
-            holdfast_session::Outcome::Requeue if client.forwarder.is_some() => Outcome::Return,
-            holdfast_session::Outcome::Requeue => Outcome::Requeue,
-            holdfast_session::Outcome::Reject => Outcome::Reject,
-            holdfast_session::Outcome::Return => Outcome::Return,
-        };
+        let is_of_link = client.forwarder.is_some();
+        let Some(outcome) = queue_outcome(settle.outcome, is_of_link, cluster.rabbitmq_behaviour()) else { return };
         if outcome == Outcome::Ack {
             let count = settle.last.saturating_sub(settle.first) + 1;
             client.endpoint.traffic.acknowledged.add(count, cx.wall_ms);
@@ -140,6 +136,27 @@ impl Commands {
             self.notify(group, QueueCommand::Settle { queue, consumer: id, spans, outcome: Outcome::Return }, cluster);
         }
     }
+}
+
+/// What a client's outcome means for the queue. `None` = the messages return when the channel ends, which counts.
+fn queue_outcome(
+    outcome: holdfast_session::Outcome,
+    is_of_link: bool,
+    behaviour: RabbitmqBehaviour,
+) -> Option<Outcome> {
+    use holdfast_session::Outcome as Client;
+    Some(match outcome {
+        Client::Ack | Client::Sent => Outcome::Ack,
+        Client::Reject => Outcome::Reject,
+        Client::Requeue | Client::Nack if is_of_link => Outcome::Return,
+        Client::Delay { until_ms, has_failed } if behaviour.honours_delivery_time => {
+            Outcome::Delay { until_ms, has_failed }
+        }
+        Client::Nack | Client::Release | Client::Detach if behaviour.counts_only_failures => Outcome::Release,
+        Client::Requeue | Client::Nack | Client::Delay { has_failed: true, .. } => Outcome::Requeue,
+        Client::Return | Client::Release | Client::Delay { has_failed: false, .. } => Outcome::Return,
+        Client::Detach => return None,
+    })
 }
 
 /// Adds a span to an unsent settle command for the same queue, consumer and outcome.

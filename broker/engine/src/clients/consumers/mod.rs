@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `consume_cancel_get`, `acknowledgements`, `cancellation` | the life of a consumer |
 //! | `unacked_count` | how much each channel holds |
+//! | `delivery_count_headers` | the counts that a redelivery shows |
 //! | `queue_browser` | pages of messages that stay in their queue |
 //! | `link_credit` | credit from the client, and drains |
 //! | `local_replica_reads` | deliveries whose messages come from this member's own replica |
@@ -16,6 +17,7 @@ pub(crate) mod ack_timeouts;
 mod acknowledgements;
 mod cancellation;
 mod consume_cancel_get;
+mod delivery_count_headers;
 pub(super) mod link_credit;
 pub(crate) mod local_replica_reads;
 #[cfg(feature = "mutants")]
@@ -27,7 +29,7 @@ pub(super) mod unacked_count;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ShortStr};
+use holdfast_amqp_codec::{FieldTable, ShortStr};
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{ChannelRef, ConsumerId, QueueId, RaftGroupId};
 use holdfast_machines::planted_bug;
@@ -42,6 +44,7 @@ use crate::clients::connections::ClientChannel;
 use crate::clients::connections::deadline_queue::DeadlineQueue;
 use crate::clients::connections::session_state::{Channel, Client};
 use crate::clients::consumers::ack_timeouts::{AckTimeout, UnackedHolders};
+use crate::clients::consumers::delivery_count_headers::with_counts;
 use crate::clients::consumers::link_credit::{CreditGrant, continue_drain};
 use crate::clients::{Commands, Connections, Streams};
 use crate::cluster::Cluster;
@@ -637,25 +640,8 @@ pub(crate) fn session_delivery(
         redelivered: delivery.redelivered(),
         exchange: ShortStr::new(content.exchange).unwrap_or_default(),
         routing_key: ShortStr::new(content.routing_key).unwrap_or_default(),
-        properties: match delivery.delivery_count {
-            0 => content.properties,
-            _ if delivery.was_only_released && to.session.needs().uncounted_releases => {
-                with_delivery_count(content.properties, 0)
-            }
-            count => with_delivery_count(content.properties, count),
-        },
+        properties: with_counts(content.properties, delivery, to.session.needs(), cluster),
         body: content.body,
-    }
-}
-
-/// Adds the header `x-delivery-count`, as RabbitMQ's quorum queues do. It tells how often the message returned to its
-/// queue.
-fn with_delivery_count(properties: Bytes, count: u32) -> Bytes {
-    let Ok(list) = Properties::parse(properties.clone()) else { return properties };
-    let headers = list.headers().ok().flatten().unwrap_or_default();
-    match headers.with("x-delivery-count", FieldValue::I64(i64::from(count))) {
-        Ok(headers) => list.with_headers(Some(&headers)).into_bytes(),
-        Err(_) => properties,
     }
 }
 

@@ -11,7 +11,8 @@ use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::adapter::amqp1_links::{Browse, Browsed, BrowserPosition};
 use holdfast_session::{ChannelId, QueuePosition, Refusal, Reply, adapter};
 
-use crate::clients::consumers::{ConsumerContext, with_delivery_count};
+use crate::clients::consumers::ConsumerContext;
+use crate::clients::consumers::delivery_count_headers::with_delivery_count;
 use crate::clients::gate::PermittedQueue;
 use crate::cluster::Cluster;
 use crate::command_waiters::{Continuation, Waiter};

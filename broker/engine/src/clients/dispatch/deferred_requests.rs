@@ -33,9 +33,12 @@ impl Clients {
         }
         let overtakes = match &request {
             Request::ConnectionLost { .. } => true,
-            // Two kinds of settlements never wait: those of messages that the client never got, and those of messages
-            // that it need not acknowledge. Requests that wait here are dropped when the connection ends.
-            Request::Settle(settle) => matches!(settle.outcome, Outcome::Return | Outcome::Sent),
+            // Two kinds of settlements never wait: those of messages that the client never got or has released, and those
+            // of messages that it need not acknowledge. Requests that wait here are dropped when the connection ends.
+            Request::Settle(settle) => matches!(
+                settle.outcome,
+                Outcome::Return | Outcome::Release | Outcome::Delay { has_failed: false, .. } | Outcome::Sent
+            ),
             _ => false,
         };
         if client.wait_queue.is_abandoned && !overtakes {

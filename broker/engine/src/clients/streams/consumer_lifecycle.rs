@@ -228,6 +228,7 @@ impl Streams {
                 size,
                 delivery_count: returns,
                 was_only_released: false,
+                releases: 0,
             };
             consumers.hand_over(delivery, content, connections, commands, cluster, cx);
         }

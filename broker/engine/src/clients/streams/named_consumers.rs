@@ -100,9 +100,13 @@ impl NamedReader {
             planted_bug!(HighestAckStored => self.highest_ack.record(settle.outcome, first.offset + count));
             let again = |returns| Run { first: DeliveryAttempt { returns, ..first }, count };
             match settle.outcome {
-                Outcome::Requeue => drop(self.requeued.insert(first.offset, again(first.returns.saturating_add(1)))),
-                Outcome::Return => drop(self.requeued.insert(first.offset, again(first.returns))),
-                _ => {}
+                Outcome::Requeue | Outcome::Nack | Outcome::Delay { has_failed: true, .. } => {
+                    self.requeued.insert(first.offset, again(first.returns.saturating_add(1)));
+                }
+                Outcome::Return | Outcome::Release | Outcome::Delay { .. } | Outcome::Detach => {
+                    self.requeued.insert(first.offset, again(first.returns));
+                }
+                Outcome::Ack | Outcome::Sent | Outcome::Reject => {}
             }
         }
     }

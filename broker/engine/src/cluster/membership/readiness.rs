@@ -6,6 +6,7 @@ use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::{impossible, invariant};
 
 use crate::cluster::Cluster;
+use crate::cluster::membership::configured_compatibility::CompatibilityRecorder;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::catch_up_progress::CatchUpReport;
 use crate::cx::Cx;
@@ -17,6 +18,7 @@ pub(crate) struct Readiness {
     ready_at: BTreeMap<RaftGroupId, u64>,
     was_ready: bool,
     pub(crate) catch_up: CatchUpReport,
+    pub(super) compatibility: CompatibilityRecorder,
 }
 
 impl Readiness {
@@ -43,7 +45,7 @@ impl Readiness {
 
 impl Cluster {
     /// Sets the member ready once it is registered and its replicas have applied the commit index that they had at the
-    /// start.
+    /// start. Its first clients must already get the RabbitMQ version that it is configured to imitate.
     pub(crate) fn check_ready(&mut self, cx: &mut Cx) {
         if self.readiness.was_ready || !self.lease_fresh(cx) || self.service.is_asking_store(self.metadata(), cx) {
             return;
@@ -53,7 +55,7 @@ impl Cluster {
             return;
         };
         self.readiness.ready_at.retain(|group, commit| host.is_present(*group) && host.applied(*group) < *commit);
-        if self.registered() && self.readiness.ready_at.is_empty() {
+        if self.registered() && self.readiness.ready_at.is_empty() && !self.must_record_compatibility(cx) {
             self.readiness.was_ready = true;
             cx.event(Severity::Info, "ready".into());
         }

@@ -32,6 +32,7 @@ pub fn start(
         holds_version: cluster.holds_version,
         avoids_slow_members: cluster.avoids_slow_members,
         compression: cluster.compression,
+        rabbitmq_compatibility: cluster.rabbitmq_compatibility,
         archive: cluster.archive.settings.clone(),
         // Members of one cluster may have different numbers of workers.
         workers: 1 + at % 3,

@@ -64,6 +64,8 @@ pub struct Cluster {
     pub avoids_slow_members: bool,
     /// Of the members that start from now on.
     pub compression: Compression,
+    /// Of the members that start from now on.
+    pub rabbitmq_compatibility: holdfast_machines::meta::RabbitmqCompatibility,
     /// Each member's disk, which outlives the member's process.
     disks: Vec<MemoryDisk>,
     starts: u64,
@@ -175,6 +177,7 @@ impl Cluster {
             holds_version: false,
             avoids_slow_members: true,
             compression: Compression::None,
+            rabbitmq_compatibility: Default::default(),
             losses: Vec::new(),
             stopped: Vec::new(),
             lines: Lines::default(),

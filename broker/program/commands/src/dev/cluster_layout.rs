@@ -86,6 +86,7 @@ impl Layout {
         for member in &members {
             let tls = ca.issue(&member.name, &hosts)?;
             let mut config = member.config(tls, &cluster_id, args.workers, definitions.take());
+            config.rabbitmq_compatibility = args.rabbitmq_compatibility.unwrap_or_default();
             mqtt_stomp_listeners::add_to(&mut config, &member.listeners);
             (config.archive, config.source) = (archives.own.clone(), source.take());
             let anonymous_user = args.listen.is_loopback().then(|| "guest".to_owned());
@@ -165,6 +166,7 @@ impl MemberPlan {
             source: None,
             shovels: Some(ShovelsConfig { allow: LOOPBACK.map(Into::into).into(), ..ShovelsConfig::default() }),
             peer_compression: None,
+            rabbitmq_compatibility: Default::default(),
             advertise: Advertise { peer: self.peer.to_string(), ..Advertise::default() },
             tls,
             limits: Limits {

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use clap::Args;
 use holdfast_server::config::shovel_allowlists::ShovelsConfig;
+use holdfast_server::config::{RabbitmqCompatibility, rabbitmq_compatibility};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;
 
@@ -49,6 +50,9 @@ pub struct DevArgs {
     /// without it, if their ports are free. Without a login, their clients on loopback are `guest`.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = mqtt_stomp_listeners::names())]
     pub listeners: Vec<String>,
+    /// The RabbitMQ version to imitate: 3.13 or 4.3.
+    #[arg(long, value_name = "VERSION", env = rabbitmq_compatibility::VARIABLE)]
+    pub rabbitmq_compatibility: Option<RabbitmqCompatibility>,
     #[command(flatten)]
     archives: ArchiveArgs,
 }

@@ -40,6 +40,12 @@ impl Api {
         }
     }
 
+    /// The version that the cluster reports to clients. While the member is down, it is the default one.
+    pub async fn rabbitmq_version(&self) -> &'static str {
+        let name = self.health().await.ok().and_then(|health| health.rabbitmq_compatibility).unwrap_or_default();
+        name.parse::<holdfast_machines::meta::RabbitmqCompatibility>().unwrap_or_default().behaviour().version
+    }
+
     pub async fn get(&self, path: &str) -> Result<Json, CommandError> {
         self.call(Method::GET, path, None).await
     }

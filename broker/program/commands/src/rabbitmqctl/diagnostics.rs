@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use holdfast_admin::Health;
-use holdfast_server::RABBITMQ_VERSION;
 use holdfast_server::config::Config;
 use holdfast_server::network::listen;
 use serde_json::{Value as Json, json};
@@ -116,9 +115,10 @@ pub async fn check(args: &CtlArgs, api: &Api, config: &Config) -> Result<(u8, St
             let none = format!("No certificates are expiring within {within} {unit}.");
             (format!("Checking certificate expiration on node {node}"), expiring(&body, none))
         }
-        ("server_version", []) => {
-            (format!("Asking node {node} for its RabbitMQ version"), CheckOutcome::new(true, RABBITMQ_VERSION))
-        }
+        ("server_version", []) => (
+            format!("Asking node {node} for its RabbitMQ version"),
+            CheckOutcome::new(true, api.rabbitmq_version().await),
+        ),
         // RabbitMQ's `node_health_check` only needs a response too, and old probes still call it.
         ("node_health_check", []) => {
             api.health().await?;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use holdfast_admin::{Health, KnownMember, calls};
-use holdfast_server::RABBITMQ_VERSION;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
@@ -17,9 +16,9 @@ const WAIT: Duration = Duration::from_secs(300);
 pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
     match (args.command.as_str(), args.words().as_slice()) {
         ("version", []) if args.formatter == Formatter::Json => {
-            return Ok(format!("{}\n", json!({ "result": "ok", "value": RABBITMQ_VERSION })));
+            return Ok(format!("{}\n", json!({ "result": "ok", "value": api.rabbitmq_version().await })));
         }
-        ("version", []) => return Ok(format!("{RABBITMQ_VERSION}\n")),
+        ("version", []) => return Ok(format!("{}\n", api.rabbitmq_version().await)),
         ("status" | "cluster_status", []) => return status(args, api).await,
         ("forget_cluster_node", [node]) => return forget(api, node).await.map(|text| args.progress(&text)),
         ("await_startup" | "start_app" | "wait", _) => await_startup(api).await?,
@@ -124,7 +123,7 @@ async fn stop(api: &Api) -> Result<(), CommandError> {
 
 async fn status(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
     let mut found = api.get("holdfast/cluster").await?;
-    let version = RABBITMQ_VERSION;
+    let version = api.rabbitmq_version().await;
     if args.formatter == Formatter::Json {
         let members: Vec<&Json> = found["members"].as_array().into_iter().flatten().collect();
         let names = |of: &[&Json]| of.iter().map(|member| member["name"].clone()).collect::<Json>();

@@ -1,13 +1,15 @@
 //! Emulates `rabbitmq-plugins` for existing scripts. Holdfast has no plugins: its equivalents of RabbitMQ's plugins are
 //! built in and always enabled.
 
-use holdfast_machines::meta::Pattern;
+use holdfast_machines::meta::{Pattern, RabbitmqCompatibility};
 pub(crate) use holdfast_server::BUILT_IN_PLUGINS as BUILT_IN;
-use holdfast_server::RABBITMQ_VERSION;
 use serde_json::json;
 
 use super::options::Formatter;
 use super::{CommandError, CtlArgs};
+
+/// The command works without a member, so it does not know which version the cluster imitates.
+const PLUGIN_VERSION: &str = RabbitmqCompatibility::Unset.behaviour().version;
 
 /// The listeners that do a plugin's work.
 pub(crate) fn listeners_of(plugin: &str) -> &'static [&'static str] {
@@ -44,10 +46,10 @@ fn list(args: &CtlArgs, pattern: &str) -> Result<String, CommandError> {
     let pattern = Pattern::bounded(pattern).map_err(|error| CommandError::usage(error.to_string()))?;
     let names = BUILT_IN.into_iter().filter(|name| pattern.matches(name));
     if args.formatter == Formatter::Json {
-        let plugin = |name| json!({ "name": name, "version": RABBITMQ_VERSION, "enabled": "enabled", "running": true });
+        let plugin = |name| json!({ "name": name, "version": PLUGIN_VERSION, "enabled": "enabled", "running": true });
         return Ok(format!("{}\n", json!({ "status": "running", "plugins": names.map(plugin).collect::<Vec<_>>() })));
     }
     let line =
-        |name: &str| if args.minimal { format!("{name}\n") } else { format!("[E*] {name:33} {RABBITMQ_VERSION}\n") };
+        |name: &str| if args.minimal { format!("{name}\n") } else { format!("[E*] {name:33} {PLUGIN_VERSION}\n") };
     Ok(names.map(line).collect())
 }

@@ -33,7 +33,8 @@ use holdfast_server::config::audit::AuditConfig;
 use holdfast_server::config::listeners::ListenerConfig;
 use holdfast_server::config::shovel_allowlists::ShovelsConfig;
 use holdfast_server::config::{
-    Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, authentication,
+    Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, RabbitmqCompatibility,
+    authentication, rabbitmq_compatibility,
 };
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::memory_limit_bytes;
@@ -90,6 +91,9 @@ pub struct SingleArgs {
     /// Port of the admin API, which rabbitmqctl uses. It is only on 127.0.0.1.
     #[arg(long, value_name = "PORT", default_value_t = 5690, value_parser = value_parser!(u16).range(1..))]
     admin_port: u16,
+    /// The RabbitMQ version to imitate: 3.13 or 4.3.
+    #[arg(long, value_name = "VERSION", env = rabbitmq_compatibility::VARIABLE)]
+    rabbitmq_compatibility: Option<RabbitmqCompatibility>,
     #[command(flatten)]
     kafka: kafka_listener::KafkaArgs,
 }
@@ -208,6 +212,7 @@ fn config(args: &SingleArgs, settings: &Settings, volume: &Volume, console_warni
         source: None,
         shovels: None,
         peer_compression: None,
+        rabbitmq_compatibility: args.rabbitmq_compatibility.unwrap_or_default(),
         advertise: Advertise { peer: PEER_ADDRESS.into(), ..Advertise::default() },
         tls: volume.tls_files(),
         limits: Limits {

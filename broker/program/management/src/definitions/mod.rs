@@ -20,7 +20,6 @@ use axum::http::HeaderMap;
 use axum::routing::{get, post};
 use holdfast_engine::admin::{QueueDetail, Vhosts};
 use holdfast_machines::meta::{Destination, PolicyKind, QueueOperation};
-use holdfast_server::RABBITMQ_VERSION;
 use holdfast_server::admin::policies_and_queues::policy as policy_json;
 use serde_json::{Map, Value as Json, json};
 
@@ -51,8 +50,8 @@ async fn export(State(management): Shared, caller: Caller) -> ApiResult {
     let users: Vec<Json> = access.users.iter().map(|user| user_json(user, &access.user_limits)).collect();
     let topics: Vec<Json> = access.topic_permissions.iter().map(topic_json).collect();
     let more = [
-        ("rabbit_version", json!(RABBITMQ_VERSION)),
-        ("rabbitmq_version", json!(RABBITMQ_VERSION)),
+        ("rabbit_version", json!(management.rabbitmq_behaviour().version)),
+        ("rabbitmq_version", json!(management.rabbitmq_behaviour().version)),
         ("product_name", json!("Holdfast")),
         ("product_version", json!(env!("CARGO_PKG_VERSION"))),
         ("rabbitmq_definition_format", json!("cluster")),
@@ -84,7 +83,10 @@ async fn export_vhost(State(management): Shared, caller: Caller, Path(vhost): Pa
         ("limits", limits_json(&known.limits)),
     ];
     definitions.extend(more.map(|(name, value)| (name.to_owned(), value)));
-    definitions.extend(["rabbit_version", "rabbitmq_version"].map(|name| (name.to_owned(), json!(RABBITMQ_VERSION))));
+    definitions.extend(
+        ["rabbit_version", "rabbitmq_version"]
+            .map(|name| (name.to_owned(), json!(management.rabbitmq_behaviour().version))),
+    );
     answer(Json::Object(definitions))
 }
 

@@ -54,11 +54,11 @@ fn place_in(id: &str) -> Option<MessageRef> {
     Some(MessageRef { index, sub: u32::from_str_radix(&rest[..SUB_DIGITS], 16).ok()? })
 }
 
-/// Removes the header `x-delivery-count`, which the broker adds when it delivers a message again. The id of a message
-/// must not depend on it, and a message that moves to another queue must not take the count along.
+/// Removes `x-delivery-count` and `x-acquired-count`, which the broker adds when it delivers a message again. The id of
+/// a message must not depend on them, and a message that moves to another queue must not take the counts along.
 pub(crate) fn without_count(properties: &Properties) -> Properties {
     let headers = properties.headers().ok().flatten().unwrap_or_default();
-    let others = headers.without("x-delivery-count");
+    let others = headers.without("x-delivery-count").without("x-acquired-count");
     // The broker adds the header even to messages that had none before.
     properties.with_headers(Some(&others).filter(|others| !others.is_empty()))
 }

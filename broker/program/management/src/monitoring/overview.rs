@@ -8,7 +8,6 @@ use axum::extract::State;
 use axum::routing::get;
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{Health, LeaderQueueStats, MemberCounters, Rate, request_reply_pairs};
-use holdfast_server::RABBITMQ_VERSION;
 use serde_json::{Value as Json, json};
 
 use crate::clients::connections::extend;
@@ -58,8 +57,8 @@ impl Management {
     }
 }
 
-async fn version(_: Caller) -> ApiResult {
-    answer(json!(RABBITMQ_VERSION))
+async fn version(State(management): Shared, _: Caller) -> ApiResult {
+    answer(json!(management.rabbitmq_behaviour().version))
 }
 
 async fn overview(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
@@ -91,8 +90,8 @@ async fn overview(State(management): Shared, caller: Caller, query: QueryParams)
     let tags = management.global_parameters_set().await?.into_iter().find(|it| it["name"] == "cluster_tags");
     let tags = tags.map(|mut it| it["value"].take()).filter(Json::is_object);
     let mut overview = json!({
-        "management_version": RABBITMQ_VERSION,
-        "rabbitmq_version": RABBITMQ_VERSION,
+        "management_version": management.rabbitmq_behaviour().version,
+        "rabbitmq_version": management.rabbitmq_behaviour().version,
         "product_name": "Holdfast",
         "product_version": env!("CARGO_PKG_VERSION"),
         "cluster_name": management.cluster_name().await?,
@@ -122,6 +121,9 @@ async fn overview(State(management): Shared, caller: Caller, query: QueryParams)
         "listeners": management.listeners(),
         "contexts": management.contexts(),
     });
+    if let Some(name) = management.clients.metrics().rabbitmq_compatibility.get().name() {
+        overview["rabbitmq_compatibility"] = json!(name);
+    }
     if !counters.is_empty() {
         overview["churn_rates"] = churn_json(&counters);
     }

@@ -91,6 +91,7 @@ impl NewMembers {
                 source: None,
                 shovels: None,
                 peer_compression: None,
+                rabbitmq_compatibility: Default::default(),
                 advertise: Advertise { peer: peer.to_string(), ..Advertise::default() },
                 tls: ca.issue(&name, &["127.0.0.1", "localhost"]).unwrap(),
                 limits: Limits { journal_segment_mib: 16, ..Limits::default() },

@@ -29,6 +29,7 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             "proxyProtocol",
             "peerCompression",
             holdfast_admin::OFFSET_GAP_FEATURE,
+            "rabbitmqCompatibility",
             "maxCleanSessionBytes",
             "maxOfflineMessages",
             "maxOfflineBytes",

@@ -20,6 +20,7 @@ pub mod listeners;
 mod parse_yaml;
 pub mod peer_compression_env;
 pub mod proxy_protocol;
+pub mod rabbitmq_compatibility;
 pub(crate) mod reloadable;
 pub mod shovel_allowlists;
 
@@ -36,6 +37,7 @@ use holdfast_admin::authentication_config::Authentication;
 use holdfast_engine::CertificateUsers;
 use holdfast_engine::Compression;
 use holdfast_engine::MAX_WORKERS;
+pub use holdfast_machines::meta::RabbitmqCompatibility;
 use serde::de::value::MapDeserializer;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -102,6 +104,9 @@ pub struct Config {
     /// If this is `None`, the key is not written, since earlier releases refuse it.
     #[serde(default, deserialize_with = "any_case", skip_serializing_if = "Option::is_none")]
     pub peer_compression: Option<Compression>,
+    /// If this is unset, the key is not written, since earlier releases refuse it.
+    #[serde(default, with = "rabbitmq_compatibility", skip_serializing_if = "RabbitmqCompatibility::is_unset")]
+    pub rabbitmq_compatibility: RabbitmqCompatibility,
     #[serde(deserialize_with = "section")]
     pub tls: TlsFiles,
     #[serde(default, deserialize_with = "section")]
@@ -476,6 +481,8 @@ impl Config {
         config.add_listeners_of(environment)?;
         config.add_extra_listeners_of(environment)?;
         config.peer_compression = peer_compression_env::of_variable(environment)?.or(config.peer_compression);
+        config.rabbitmq_compatibility =
+            rabbitmq_compatibility::of_variable(environment)?.unwrap_or(config.rabbitmq_compatibility);
         config.add_kafka_topics_of(environment)?;
         config.add_proxies_of(environment)?;
         config.add_queue_limit_of(environment)?;
@@ -664,6 +671,7 @@ pub fn without_scheme(address: &str) -> &str {
 fn every_key() -> Value {
     let config = Config {
         peer_compression: Some(Compression::None),
+        rabbitmq_compatibility: RabbitmqCompatibility::V4_3,
         member: MemberConfig::default(),
         data_dir: PathBuf::new(),
         cluster_id: None,

@@ -14,7 +14,7 @@ use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::logging;
 
 /// With all keys below them.
-const LIVE_KEYS: [&str; 11] = [
+const LIVE_KEYS: [&str; 12] = [
     "audit",
     "avoidSlowMembers",
     "clients.kafkaTopics",
@@ -26,6 +26,7 @@ const LIVE_KEYS: [&str; 11] = [
     "limits.scrubIntervalSeconds",
     "logLevel",
     "peerCompression",
+    "rabbitmqCompatibility",
 ];
 
 /// Reads the live settings beside a configuration file. `None` if there are none.
@@ -97,6 +98,7 @@ mod tests {
         for (line, applied, restart_required) in [
             ("", "", ""),
             ("logLevel: debug", "logLevel", ""),
+            ("rabbitmqCompatibility: 4.3", "rabbitmqCompatibility", ""),
             ("audit: {level: All}", "audit.level", ""),
             ("clients: {kafkaTopics: {partitions: 3}}", "clients.kafkaTopics.partitions", ""),
             ("clients: {anonymousUser: a}", "", "clients.anonymousUser"),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
-use crate::RABBITMQ_VERSION;
+use crate::config::RabbitmqCompatibility;
 use crate::monitoring::lossy_stderr_writer::DROPPED_LINES;
 use crate::security::providers::status::ProviderStatus;
 use crate::storage::disk_metrics::DiskMeter;
@@ -74,6 +74,21 @@ pub struct NodeMetrics {
     pub cluster: OnceLock<String>,
     /// The name that was set for the cluster, or else its id, which is in `cluster`.
     pub cluster_name: Mutex<String>,
+    pub rabbitmq_compatibility: CurrentCompatibility,
+}
+
+/// The value of `rabbitmqCompatibility` that is in effect. The core thread sets it in each round.
+#[derive(Debug, Default)]
+pub struct CurrentCompatibility(Mutex<RabbitmqCompatibility>);
+
+impl CurrentCompatibility {
+    pub fn get(&self) -> RabbitmqCompatibility {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set(&self, value: RabbitmqCompatibility) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = value;
+    }
 }
 
 impl NodeMetrics {
@@ -109,6 +124,7 @@ impl NodeMetrics {
             canary: OnceLock::new(),
             cluster: OnceLock::new(),
             cluster_name: Mutex::default(),
+            rabbitmq_compatibility: CurrentCompatibility::default(),
         })
     }
 
@@ -315,6 +331,7 @@ struct Identity {
     member: String,
     cluster: String,
     cluster_name: String,
+    rabbitmq_version: &'static str,
 }
 
 impl Identity {
@@ -323,6 +340,7 @@ impl Identity {
             endpoint,
             member: metrics.member.get().cloned().unwrap_or_default(),
             cluster: metrics.cluster.get().cloned().unwrap_or_default(),
+            rabbitmq_version: metrics.rabbitmq_compatibility.get().behaviour().version,
             cluster_name: metrics.cluster_name.lock().unwrap_or_else(PoisonError::into_inner).clone(),
         }
     }
@@ -345,7 +363,7 @@ impl Collector for Identity {
         let help = "The member and the cluster that these series are of";
         encode_one(encoder, "rabbitmq_identity_info", help, &labels)?;
         let versions = [
-            ("rabbitmq_version", RABBITMQ_VERSION),
+            ("rabbitmq_version", self.rabbitmq_version),
             ("holdfast_version", env!("CARGO_PKG_VERSION")),
             ("erlang_version", "none"),
         ];

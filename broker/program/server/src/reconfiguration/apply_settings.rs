@@ -99,6 +99,7 @@ pub fn engine_config(config: &Config, memory_limit: Option<u64>) -> LiveConfig {
         avoids_slow_members: config.avoid_slow_members.unwrap_or(true),
         budgets: Budgets { connections: max_clients(limits.connections), ..budgets },
         compression: config.peer_compression.unwrap_or_default(),
+        rabbitmq_compatibility: config.rabbitmq_compatibility,
         topic_defaults: config.topic_defaults(),
         cache_bytes: MemberConfig::default().replication.cache_bytes.min(eighth),
         copy_bytes_per_second: limits.copy_mib_per_second << 20,

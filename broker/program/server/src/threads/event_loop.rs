@@ -221,6 +221,7 @@ impl Core {
             self.member.tick(now, wall);
         }
         self.member.flush(now);
+        self.services.metrics.rabbitmq_compatibility.set(self.member.rabbitmq_compatibility());
         self.member.outputs_leave(self.services.clock.now());
         let mut ended = None;
         while let Some(output) = self.member.poll() {

@@ -25,6 +25,7 @@ use holdfast_session::Refusal;
 
 use crate::codec::{Kind, MAX_DEPTH, Value};
 pub(crate) use from_stored::encode;
+pub(crate) use reject_scheduled_delivery::delivery_time_ms;
 pub use to_plain_text::{plain_text, text_properties};
 pub(crate) use to_stored::{field_of, table_of};
 
@@ -39,7 +40,8 @@ const CORRELATION_ID: &str = "x-correlation-id";
 /// What only the broker may say. A client that publishes a received message again sends it back.
 fn is_brokers(name: &str) -> bool {
     let Some(name) = name.strip_prefix("x-") else { return false };
-    ["exchange", "routing-key", "stream-offset", "delivery-count", "death", "opt-deaths"].contains(&name)
+    ["exchange", "routing-key", "stream-offset", "delivery-count", "acquired-count", "death", "opt-deaths"]
+        .contains(&name)
         || ["first-death-", "last-death-", "holdfast-", "mqtt-"].iter().any(|start| name.starts_with(start))
 }
 

@@ -17,6 +17,11 @@ fn number_of(value: Value) -> Option<i64> {
     }
 }
 
+/// The time that the annotations of the outcome `modified` ask for. Unlike a publish, a redelivery can be delayed.
+pub(crate) fn delivery_time_ms(annotations: Value) -> Option<u64> {
+    number_of(annotations.get("x-opt-delivery-time"))?.try_into().ok()
+}
+
 /// A delay of 0, or a time that has passed, asks for nothing that a queue cannot do.
 fn postpones(name: &str, value: Value, now_ms: i64) -> bool {
     match name {

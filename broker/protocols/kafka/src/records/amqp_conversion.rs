@@ -19,7 +19,7 @@ const NULL: &str = "x-kafka-null";
 /// Consumers trust this header, since it comes from a property that the broker has validated. No client may set it.
 pub(super) const USER_ID: &str = "amqp.user_id";
 /// What a record gets on its way through links and queues.
-const ADDED_IN_TRANSIT: [&str; 3] = [RECORD_TIMESTAMP, "x-stream-offset", "x-delivery-count"];
+const ADDED_IN_TRANSIT: [&str; 4] = [RECORD_TIMESTAMP, "x-stream-offset", "x-delivery-count", "x-acquired-count"];
 /// Members trust headers with this prefix, so a producer must not set them.
 const RESERVED: &[u8] = b"x-holdfast-";
 const SHORT_STRING_BYTES: usize = 255;

@@ -113,6 +113,10 @@ pub enum LinkEvent {
         is_stored: bool,
     },
     Drained,
+    /// The deliveries up to this tag were not settled in time, and are back in their queue.
+    TimedOut {
+        through_tag: u64,
+    },
     /// The channel's publishes and settlements are durable, and its number is free.
     Closed,
 }
@@ -234,10 +238,10 @@ impl Session<'_> {
     pub fn settle(&mut self, channel: u16, delivery_tag: u64, outcome: Outcome) {
         match outcome {
             Outcome::Ack => self.send(channel, Method::BasicAck { delivery_tag, multiple: false }),
-            Outcome::Return | Outcome::Sent => {
-                self.accept(channel, Input::Link(LinkInput::Settle { tag: delivery_tag, outcome }))
+            Outcome::Requeue | Outcome::Reject => {
+                self.send(channel, Method::BasicReject { delivery_tag, requeue: outcome == Outcome::Requeue })
             }
-            _ => self.send(channel, Method::BasicReject { delivery_tag, requeue: outcome == Outcome::Requeue }),
+            _ => self.accept(channel, Input::Link(LinkInput::Settle { tag: delivery_tag, outcome })),
         }
     }
 

@@ -277,11 +277,8 @@ fn basic_recover_requeues_all_unacked_messages() {
     script.send(1, ack(2, false));
     script.send(1, Method::BasicRecover { requeue: true });
     assert_eq!(script.methods(), [(1, Method::BasicRecoverOk {})], "before anything comes again");
-    let expected = [
-        (consumer, 9, 2, 2, Outcome::Ack),
-        (consumer, 9, 1, 1, Outcome::Requeue),
-        (consumer, 9, 3, 4, Outcome::Requeue),
-    ];
+    let expected =
+        [(consumer, 9, 2, 2, Outcome::Ack), (consumer, 9, 1, 1, Outcome::Nack), (consumer, 9, 3, 4, Outcome::Nack)];
     assert_eq!(script.settles(), expected);
     script.send(1, Method::BasicRecoverAsync { requeue: true });
     assert_eq!((script.settles(), script.seen()), (vec![], vec![]));

@@ -162,7 +162,7 @@ fn acknowledgements() {
     for (version, mode, head, requests, frames) in [
         ("1.2", "client", "ACK id", "Ack 0-1", ""),
         ("1.2", "client-individual", "ACK id", "Ack 1-1", ""),
-        ("1.2", "client", "NACK id", "Requeue 0-1", ""),
+        ("1.2", "client", "NACK id", "Nack 0-1", ""),
         ("1.2", "client-individual", "NACK requeue:false id", "Reject 1-1", ""),
         ("1.1", "client", "ACK message-id", "Ack 0-1", ""),
         ("1.2", "client", "ACK message-id", "lost", INVALID),

@@ -3,6 +3,7 @@
 use super::access::vhost_and_user_settings::{Limits, TopicPermission, VhostDetails};
 use super::backup_recovery::archive_writers_and_switchover::ArchiveCommand;
 use super::backup_recovery::forced_queue_recovery::NextIncarnation;
+use super::cluster::rabbitmq_compatibility::RabbitmqCompatibility;
 use super::links::parameters::LinkCommand;
 use super::protocols::kafka_topic_settings::TopicCommand;
 use super::protocols::mqtt_sessions::{ClientId, SessionCommand};
@@ -359,6 +360,8 @@ pub enum MetaCommand {
     SetTracing { vhost: String, is_on: bool },
     /// While it is on, `DeleteVhost` is refused. Used from [`MachineVersion::PROTECTED_VHOSTS`] on.
     SetDeletionProtection { vhost: String, is_on: bool },
+    /// Records the value that a member's configuration has. Used from [`MachineVersion::RABBITMQ_COMPATIBILITY`] on.
+    RecordCompatibility { member: MemberId, value: RabbitmqCompatibility },
     /// Changes what the cluster knows of its archive. Used from [`MachineVersion::ARCHIVE`] on.
     Archive { command: ArchiveCommand },
     /// Changes what the cluster knows of gaps in the offsets of streams. Used from [`MachineVersion::OFFSET_GAPS`] on.
@@ -431,6 +434,7 @@ codec_enum!(MetaCommand, "metadata command" {
     97 => ClearGlobalParameter { name },
     98 => SetTracing { vhost, is_on },
     99 => SetDeletionProtection { vhost, is_on },
+    102 => RecordCompatibility { member, value },
     105 => Mqtt { id, holder, command },
     110 => Archive { command },
     115 => Offsets { command },

@@ -8,6 +8,7 @@ use super::backup_recovery::deleted_stream_ends::DeletedStreams;
 use super::backup_recovery::in_place_restore::{InPlaceRestoreState, QueueToRestore};
 use super::backup_recovery::replication_after_restore::InitialReplication;
 use super::backup_recovery::stream_restore::StreamRestore;
+use super::cluster::rabbitmq_compatibility::CompatibilityRecord;
 use super::command::MetaCommand;
 use super::links::parameters::Links;
 use super::placement::member_selection::{self, ChosenMembers, Load};
@@ -68,6 +69,8 @@ const SNAPSHOT_WITH_FULL_MEMBERS: u8 = 16;
 const SNAPSHOT_WITH_PROTECTED_VHOSTS: u8 = 17;
 /// The snapshot format that adds [`DeletedStreams`] and [`OffsetGaps`]. It is only written if either has something.
 const SNAPSHOT_WITH_OFFSET_GAPS: u8 = 18;
+/// The snapshot format that adds the [`CompatibilityRecord`]. It is only written while the setting has a value.
+const SNAPSHOT_WITH_COMPATIBILITY: u8 = 19;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -109,6 +112,7 @@ pub struct MetaMachine {
     /// The virtual hosts whose messages are traced.
     pub(super) traced: BTreeSet<String>,
     pub(super) protected_vhosts: BTreeSet<String>,
+    pub(super) compatibility: CompatibilityRecord,
     pub(super) archive: ArchiveRecord,
     pub(super) links: Links,
     pub(super) topic_settings: BTreeMap<QueueId, TopicSettings>,
@@ -315,6 +319,7 @@ impl MetaMachine {
             MetaCommand::Mqtt { id, holder, command } => self.run_mqtt(id, holder, command, changes),
             MetaCommand::SetTracing { vhost, is_on } => self.set_tracing(&vhost, is_on),
             MetaCommand::SetDeletionProtection { vhost, is_on } => self.set_deletion_protection(vhost, is_on),
+            MetaCommand::RecordCompatibility { member, value } => self.record_compatibility(member, value, changes),
             MetaCommand::Archive { command } => self.run_archive(command),
             MetaCommand::Offsets { command } => self.run_offsets(command),
             MetaCommand::Links { command } => self.run_links(command),
@@ -383,6 +388,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if self.compatibility != CompatibilityRecord::default() => SNAPSHOT_WITH_COMPATIBILITY,
             true if !self.deleted_streams.is_empty() || !self.offset_gaps.is_empty() => SNAPSHOT_WITH_OFFSET_GAPS,
             true if !self.protected_vhosts.is_empty() => SNAPSHOT_WITH_PROTECTED_VHOSTS,
             true if !self.full_members.is_empty() => SNAPSHOT_WITH_FULL_MEMBERS,
@@ -451,11 +457,14 @@ impl Machine for MetaMachine {
                 self.deleted_streams.encode(out);
                 self.offset_gaps.encode(out);
             }
+            if format >= SNAPSHOT_WITH_COMPATIBILITY {
+                self.compatibility.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_OFFSET_GAPS, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_COMPATIBILITY, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { outgrown, ..MetaMachine::decode_state(version, input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -505,6 +514,9 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_OFFSET_GAPS {
                 (machine.deleted_streams, machine.offset_gaps) = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_COMPATIBILITY {
+                machine.compatibility = Codec::decode(input)?;
             }
             Ok(machine)
         })

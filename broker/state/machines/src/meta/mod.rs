@@ -53,6 +53,7 @@ pub use backup_recovery::partitions_to_restore::{RestoredStream, StreamLayout};
 pub use backup_recovery::stream_restore::{StreamRestore, StreamRestoreCommand};
 pub use cluster::global_parameters::CLUSTER_NAME;
 pub use cluster::health_check_queues::{CANARY_TOPIC_PREFIX, CANARY_VHOST};
+pub use cluster::rabbitmq_compatibility::{RabbitmqBehaviour, RabbitmqCompatibility, UnknownRabbitmqVersion};
 pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, NewUser};
 pub use links::parameters::{Author, Component, Creation, LinkCommand, LinkParameter, ParameterName, Pause};
 pub use links::resolve_federation_policies::Upstreams;

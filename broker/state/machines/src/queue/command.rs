@@ -535,9 +535,21 @@ pub enum Outcome {
     /// The message returns to its place, marked as redelivered. No client has seen it, so the return does not count
     /// towards the delivery limit.
     Return,
+    /// A client has seen the message, and returns it without a failure. That does not count towards the delivery limit,
+    /// but a retry may delay it. This and the next outcome need [`MachineVersion::RABBITMQ_COMPATIBILITY`].
+    Release,
+    /// As `Requeue` or `Release`. If `until_ms` is in the future, it takes the place of a retry's delay.
+    Delay { until_ms: u64, has_failed: bool },
 }
 
-codec_enum!(Outcome, "outcome" { 0 => Ack, 1 => Requeue, 2 => Reject, 3 => Return });
+codec_enum!(Outcome, "outcome" {
+    0 => Ack,
+    1 => Requeue,
+    2 => Reject,
+    3 => Return,
+    4 => Release,
+    5 => Delay { until_ms, has_failed },
+});
 
 /// The part of a queue's declaration and policy that its machine needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

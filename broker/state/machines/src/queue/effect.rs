@@ -150,20 +150,24 @@ pub struct Delivery {
     pub delivery_count: u32,
     /// The message has returned to the queue, but none of its returns has counted.
     pub was_only_released: bool,
+    /// How often clients have released the message ([`super::Outcome::Release`]).
+    pub releases: u16,
 }
 
-/// `was_only_released` is the bit above the count, so without it the encoding is that of earlier versions.
+/// `was_only_released` and `releases` are the bits above the count, so without them the encoding is that of earlier versions.
 impl Codec for Delivery {
     fn encode(&self, out: &mut Writer) {
         ((self.queue, self.consumer), (self.number, self.message)).encode(out);
-        (self.size, u64::from(self.was_only_released) << u32::BITS | u64::from(self.delivery_count)).encode(out);
+        let upper = u64::from(self.releases) << 1 | u64::from(self.was_only_released);
+        (self.size, upper << u32::BITS | u64::from(self.delivery_count)).encode(out);
     }
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let ((queue, consumer), (number, message)) = Codec::decode(input)?;
         let (size, count): (u32, u64) = Codec::decode(input)?;
-        let (delivery_count, was_only_released) = (count as u32, count >> u32::BITS != 0);
-        Ok(Delivery { queue, consumer, number, message, size, delivery_count, was_only_released })
+        let (delivery_count, upper) = (count as u32, count >> u32::BITS);
+        let (was_only_released, releases) = (upper & 1 != 0, (upper >> 1) as u16);
+        Ok(Delivery { queue, consumer, number, message, size, delivery_count, was_only_released, releases })
     }
 }
 
@@ -171,6 +175,16 @@ impl Delivery {
     /// As all members of a cluster with this version can read it.
     pub fn for_version(self, version: MachineVersion) -> Delivery {
         Delivery { was_only_released: self.was_only_released && version >= MachineVersion::RELEASED_DELIVERIES, ..self }
+    }
+
+    /// The returns that have counted towards the delivery limit.
+    pub fn failures(&self) -> u32 {
+        if self.was_only_released { 0 } else { self.delivery_count }
+    }
+
+    /// Failures and releases, but at least 1 if the message was delivered before.
+    pub fn acquisitions(&self) -> u32 {
+        self.failures().saturating_add(self.releases.into()).max(self.delivery_count)
     }
 
     /// The `redelivered` flag of `basic.deliver`.

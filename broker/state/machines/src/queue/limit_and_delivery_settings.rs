@@ -47,6 +47,19 @@ pub struct QueueLimits {
     pub delays: bool,
 }
 
+/// Which returns a retry delays: `x-delayed-retry-type`. [`super::Outcome::Return`] is never delayed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RetryType {
+    #[default]
+    All,
+    /// Those that count towards the delivery limit.
+    Failed,
+    /// Releases, which do not count.
+    Returned,
+}
+
+codec_enum!(RetryType, "retry type" { 0 => All, 1 => Failed, 2 => Returned });
+
 /// A pause that grows with each return.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retry {
@@ -57,9 +70,15 @@ pub struct Retry {
     /// Each pause is this many times as long as the one before. `None` = it is longer by `min_ms`. Needs
     /// [`crate::MachineVersion::RETRY_MULTIPLIER`].
     pub multiplier: Option<u64>,
+    /// Any other type than `All` needs [`crate::MachineVersion::RABBITMQ_COMPATIBILITY`].
+    pub delays: RetryType,
 }
 
 impl Retry {
+    pub(super) fn applies_to(&self, has_failed: bool) -> bool {
+        self.delays != if has_failed { RetryType::Returned } else { RetryType::Failed }
+    }
+
     /// The pause after this number of returns.
     pub(super) fn pause_ms(&self, returns: u32) -> u64 {
         let returns = returns.max(1);
@@ -68,21 +87,27 @@ impl Retry {
     }
 }
 
-/// A multiplier comes first, after a 0. Released versions have the shortest pause there, which is never 0.
+/// A multiplier comes first, after a 0. Released versions have the shortest pause there, which is never 0. A type
+/// comes first too, after a multiplier of 0, which no release has written.
 impl Codec for Retry {
     fn encode(&self, out: &mut Writer) {
-        if self.multiplier.is_some() || self.min_ms == 0 {
+        if self.delays != RetryType::All {
+            ((0u64, Some(0u64)), (self.delays, self.multiplier)).encode(out);
+        } else if self.multiplier.is_some() || self.min_ms == 0 {
             (0u64, self.multiplier).encode(out);
         }
         (self.min_ms, self.max_ms).encode(out);
     }
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
-        let (multiplier, min_ms) = match input.varint()? {
-            0 => Codec::decode(input)?,
-            min_ms => (None, min_ms),
+        let ((delays, multiplier), min_ms) = match input.varint()? {
+            0 => match Codec::decode(input)? {
+                Some(0u64) => Codec::decode(input)?,
+                multiplier => ((RetryType::All, multiplier), input.varint()?),
+            },
+            min_ms => ((RetryType::All, None), min_ms),
         };
-        Ok(Retry { min_ms, max_ms: input.varint()?, multiplier })
+        Ok(Retry { min_ms, max_ms: input.varint()?, multiplier, delays })
     }
 }
 

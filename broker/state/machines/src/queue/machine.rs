@@ -594,7 +594,9 @@ impl QueueMachine {
         let got = of.get(consumer, self.time_ms);
         let remaining = of.stats().ready;
         self.renew_lease_of(queue);
-        let Some(delivery) = got else { return QueueReply::Empty };
+        let Some(mut delivery) = got else { return QueueReply::Empty };
+        // Replies are kept in snapshots, and those of earlier versions lack this flag.
+        delivery.was_only_released &= self.version >= MachineVersion::RABBITMQ_COMPATIBILITY || delivery.releases > 0;
         self.channel_index.add(&self.queues, consumer, queue);
         QueueReply::Got { delivery, remaining }
     }

@@ -18,6 +18,8 @@ pub(super) struct MessageRecord {
     pub(super) properties_bytes: u32,
     /// How often the message was delivered and returned, as the delivery limit counts it.
     pub(super) returns: u32,
+    /// How often a client has released the message ([`super::Outcome::Release`]). It stops at its maximum.
+    pub(super) releases: u16,
     /// The message was delivered before. `returns` may still be 0, since it does not count every return.
     pub(super) redelivered: bool,
     /// Messages with a higher priority are delivered first. 0 in queues without priorities.
@@ -42,6 +44,7 @@ const HAS_READY: u64 = 1 << 44;
 /// Without this flag, the properties are as large as those of the record before.
 const HAS_OTHER_PROPERTIES: u64 = 1 << 45;
 const HAS_GROUP: u64 = 1 << 46;
+const HAS_RELEASES: u64 = 1 << 47;
 
 impl MessageRecord {
     /// How often the message was delivered before, according to `returns`, but at least once if it was redelivered.
@@ -72,6 +75,7 @@ impl MessageRecord {
             || self.ready_ms > 0
             || has_other_properties
             || self.message_group.is_some()
+            || self.releases > 0
     }
 
     fn pack_extended(&self, before: &Self, out: &mut Vec<u8>) {
@@ -83,6 +87,7 @@ impl MessageRecord {
             (self.ready_ms > 0, HAS_READY),
             (self.properties_bytes != before.properties_bytes, HAS_OTHER_PROPERTIES),
             (self.message_group.is_some(), HAS_GROUP),
+            (self.releases > 0, HAS_RELEASES),
         ] {
             flags |= if is_set { flag } else { 0 };
         }
@@ -101,6 +106,9 @@ impl MessageRecord {
         }
         if let Some(group) = self.message_group {
             put_varint(u64::from(group.get()), out);
+        }
+        if self.releases > 0 {
+            put_varint(u64::from(self.releases), out);
         }
     }
 }
@@ -151,8 +159,11 @@ impl Record for MessageRecord {
         if flags & HAS_GROUP > 0 {
             held.message_group = Some(MessageGroupNumber::new(input.varint32()?)?);
         }
-        let priority =
-            u8::try_from((flags & !(HAS_READY | HAS_OTHER_PROPERTIES | HAS_GROUP)) >> PRIORITY_SHIFT).ok()?;
+        if flags & HAS_RELEASES > 0 {
+            held.releases = input.varint()?.try_into().ok()?;
+        }
+        let higher_flags = HAS_READY | HAS_OTHER_PROPERTIES | HAS_GROUP | HAS_RELEASES;
+        let priority = u8::try_from((flags & !higher_flags) >> PRIORITY_SHIFT).ok()?;
         Some(MessageRecord {
             returns,
             redelivered: flags & REDELIVERED > 0,
@@ -210,7 +221,8 @@ mod tests {
                 let ready_ms = if redelivered { due_ms / 2 } else { 0 };
                 let properties_bytes = size / 400;
                 let held = MessageRecord { at, size, uncounted, properties_bytes, returns, redelivered, ..MessageRecord::default() };
-                line.insert(MessageRecord { priority, due_ms, ready_ms, message_group: MessageGroupNumber::new(size % 3), ..held });
+                let releases = if redelivered { (size % 4 * 200) as u16 } else { 0 };
+                line.insert(MessageRecord { releases, priority, due_ms, ready_ms, message_group: MessageGroupNumber::new(size % 3), ..held });
             }
             let mut out = Writer::default();
             line.encode(&mut out);

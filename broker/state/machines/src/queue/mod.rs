@@ -53,7 +53,7 @@ pub use consumer_group_store::{ConsumerGroupChange, TRANSACTIONS_KEY};
 pub use dead_letter_store::{DEAD_LETTER_WINDOW, DeadLetter, DeathReason};
 pub use effect::{CancelReason, Delivery, QueueEffect, QueueReply, QueueStats};
 pub use length_limits::QueueCapacity;
-pub use limit_and_delivery_settings::{Overflow, QueueLimits, Retry};
+pub use limit_and_delivery_settings::{Overflow, QueueLimits, Retry, RetryType};
 pub use machine::{Outstanding, QueueMachine};
 pub use message_groups::{GroupBy, Grouping, MessageGroupSummary, MessageGroupsReport, with_original_key};
 pub use message_rates::{Activity, Meter, Ready};

@@ -82,6 +82,19 @@ pub(super) enum EndedBy {
     Broker,
 }
 
+/// How a client has returned a message that it has seen.
+#[derive(Clone, Copy)]
+struct ClientReturn {
+    has_failed: bool,
+    /// Group time before which the client wants no redelivery.
+    until_ms: u64,
+}
+
+impl ClientReturn {
+    const FAILED: Self = Self { has_failed: true, until_ms: 0 };
+    const RELEASED: Self = Self { has_failed: false, until_ms: 0 };
+}
+
 /// The consumer was refused: the queue has an exclusive consumer, or the new one wants to be exclusive and the queue
 /// has others.
 pub(super) struct ExclusiveUse;
@@ -190,7 +203,8 @@ impl Queue {
         departed: &mut RemovedMessages,
     ) {
         let taker = self.taker(id);
-        let outcome = if taker == Taker::Mover && outcome == Outcome::Requeue { Outcome::Return } else { outcome };
+        let is_final = matches!(outcome, Outcome::Ack | Outcome::Reject);
+        let outcome = if taker == Taker::Mover && !is_final { Outcome::Return } else { outcome };
         for span in spans {
             while let Some(message) = self.take_unacked(id, span) {
                 planted_bug!(AckedReturns => let outcome = super::planted_bugs::requeue_some_acks(outcome, &message));
@@ -201,7 +215,11 @@ impl Queue {
                         departed.gone.push(message.at.index);
                     }
                     Outcome::Reject => self.give_up(message, DeathReason::Rejected, departed),
-                    Outcome::Requeue => self.put_back(message, now_ms, departed),
+                    Outcome::Requeue => self.put_back(message, ClientReturn::FAILED, now_ms, departed),
+                    Outcome::Release => self.put_back(message, ClientReturn::RELEASED, now_ms, departed),
+                    Outcome::Delay { until_ms, has_failed } => {
+                        self.put_back(message, ClientReturn { has_failed, until_ms }, now_ms, departed)
+                    }
                     // Later messages may already have been delivered, so the next consumer gets this one out of order
                     // and marked as redelivered.
                     Outcome::Return => self.ready.put_back(MessageRecord { redelivered: true, ..message }),
@@ -228,22 +246,33 @@ impl Queue {
     }
 
     /// Returns a message to its place, or dead-letters or drops it if it has exceeded the delivery limit.
-    fn put_back(&mut self, mut message: MessageRecord, now_ms: u64, departed: &mut RemovedMessages) {
-        message.returns = message.returns.saturating_add(1);
+    fn put_back(&mut self, mut message: MessageRecord, how: ClientReturn, now_ms: u64, departed: &mut RemovedMessages) {
+        match how.has_failed {
+            true => message.returns = message.returns.saturating_add(1),
+            false => message.releases = message.releases.saturating_add(1),
+        }
         message.redelivered = true;
         match self.settings.delivery_limit {
             // As in RabbitMQ's quorum queues: with a limit of 2 a message is delivered three times.
-            Some(limit) if message.returns > limit => self.give_up(message, DeathReason::DeliveryLimit, departed),
-            _ => self.ready.put_back(MessageRecord { ready_ms: self.delayed_until_ms(&message, now_ms), ..message }),
+            Some(limit) if how.has_failed && message.returns > limit => {
+                self.give_up(message, DeathReason::DeliveryLimit, departed)
+            }
+            _ => {
+                self.ready.put_back(MessageRecord { ready_ms: self.delayed_until_ms(&message, how, now_ms), ..message })
+            }
         }
     }
 
     /// Group time until which a returned message is delayed; 0 = not at all. A message that expires earlier is delayed
     /// only until it expires.
-    fn delayed_until_ms(&self, message: &MessageRecord, now_ms: u64) -> u64 {
-        let Some(retry) = self.limits.retry else { return 0 };
+    fn delayed_until_ms(&self, message: &MessageRecord, how: ClientReturn, now_ms: u64) -> u64 {
+        let pause_ms = match self.limits.retry {
+            _ if how.until_ms > now_ms => (how.until_ms - now_ms).min(crate::router::MAX_DELAY_MS),
+            Some(retry) if retry.applies_to(how.has_failed) => retry.pause_ms(message.returns),
+            _ => return 0,
+        };
         planted_bug!(RetriedAtOnce => return 0);
-        let ready_ms = now_ms.saturating_add(retry.pause_ms(message.returns));
+        let ready_ms = now_ms.saturating_add(pause_ms);
         if message.due_ms > 0 { ready_ms.min(message.due_ms + 1) } else { ready_ms }
     }
 
@@ -285,7 +314,7 @@ impl Queue {
     pub(super) fn get(&mut self, id: ConsumerId, now_ms: u64) -> Option<Delivery> {
         if let Some(consumer) = self.consumers.get(&id) {
             let first = consumer.unacked.first()?;
-            return Some(self.got(id, first.number, &first.message));
+            return Some(self.delivery(id, first.number, &first.message));
         }
         let message = match self.taker(&id) {
             Taker::Consumer(_) if self.paused_since_ms.is_some() => None,
@@ -297,12 +326,7 @@ impl Queue {
         let number = consumer.take(message, self.time_to_record(now_ms));
         self.consumers.insert(id, consumer);
         self.count_unacked(&message, now_ms);
-        Some(self.got(id, number, &message))
-    }
-
-    /// Replies are kept in snapshots, whose format stays the same. Only AMQP 1.0 needs the flag, and it has no get.
-    fn got(&self, id: ConsumerId, number: u64, message: &MessageRecord) -> Delivery {
-        Delivery { was_only_released: false, ..self.delivery(id, number, message) }
+        Some(self.delivery(id, number, &message))
     }
 
     /// True if one of the consumers in `range` exists here, even if it was cancelled.
@@ -578,6 +602,7 @@ impl Queue {
             size: message.size,
             delivery_count: message.times_delivered(),
             was_only_released: message.redelivered && message.returns == 0,
+            releases: message.releases,
         }
     }
 

@@ -11,7 +11,9 @@ use holdfast_machines::meta::{
     Binding, Destination, Limits, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, Permission,
     TopicPermission,
 };
-use holdfast_machines::queue::{Outcome, QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings, Retry};
+use holdfast_machines::queue::{
+    Outcome, QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings, Retry, RetryType,
+};
 use holdfast_machines::time::Stamp;
 use holdfast_machines::{Machine, MachineVersion, Publication};
 
@@ -50,7 +52,7 @@ fn with_header(name: &str, value: FieldValue) -> QueueCommand {
 
 #[test]
 fn a_requeued_message_is_delayed_longer_each_time() {
-    let retry = Some(Retry { min_ms: 100, max_ms: 150, multiplier: None });
+    let retry = Some(Retry { min_ms: 100, max_ms: 150, multiplier: None, delays: RetryType::All });
     let mut group = queue_with(QueueLimits { retry, ..QueueLimits::default() });
     at(&mut group, 2_000, vec![subscribe(consumer(1), 1), publish("a"), publish("b")]);
     let first = at(&mut group, 2_000, vec![settle(consumer(1), 1, 1, Outcome::Requeue)]);
@@ -66,10 +68,66 @@ fn a_requeued_message_is_delayed_longer_each_time() {
 }
 
 #[test]
+fn the_retry_type_chooses_between_failures_and_releases() {
+    for (delays, failure, release) in
+        [(RetryType::All, true, true), (RetryType::Failed, true, false), (RetryType::Returned, false, true)]
+    {
+        for (outcome, is_delayed) in
+            [(Outcome::Requeue, failure), (Outcome::Release, release), (Outcome::Return, false)]
+        {
+            let retry = Some(Retry { min_ms: 100, max_ms: 900, multiplier: Some(2), delays });
+            let mut group = queue_with(QueueLimits { retry, ..QueueLimits::default() });
+            at(&mut group, 2_000, vec![subscribe(consumer(1), 1), publish("a")]);
+            assert_eq!(group.machine.queue_limits(QUEUE).and_then(|it| it.retry), retry, "a snapshot keeps it");
+            at(&mut group, 2_000, vec![settle(consumer(1), 1, 1, outcome)]);
+            assert_eq!(group.machine.next_deadline_ms(), is_delayed.then_some(2_100), "{delays:?}, {outcome:?}");
+        }
+    }
+}
+
+#[test]
+fn releases_neither_lengthen_the_pause_nor_reach_the_delivery_limit() {
+    let retry = Some(Retry { min_ms: 100, max_ms: 900, multiplier: None, delays: RetryType::All });
+    let (mut group, mut now_ms) = (queue_with(QueueLimits { retry, ..QueueLimits::default() }), 2_000);
+    at(&mut group, now_ms, vec![subscribe(consumer(1), 1), publish("a")]);
+    let (fail, release) = (Outcome::Requeue, Outcome::Release);
+    let steps =
+        [(release, 100, 0), (release, 100, 0), (fail, 100, 1), (fail, 200, 2), (fail, 300, 3), (release, 300, 3)];
+    for (number, (outcome, pause_ms, failures)) in (1..).zip(steps) {
+        at(&mut group, now_ms, vec![settle(consumer(1), number, number, outcome)]);
+        now_ms += pause_ms;
+        assert_eq!(group.machine.next_deadline_ms(), Some(now_ms), "return {number}");
+        let again = deliveries(&expire(&mut group, now_ms))[0];
+        assert_eq!((again.failures(), u64::from(again.acquisitions())), (failures, number));
+    }
+    at(&mut group, now_ms, vec![settle(consumer(1), 7, 7, fail)]);
+    assert_eq!(group.machine.stats(QUEUE).map(|it| it.ready + it.unacked), Some(0));
+}
+
+#[test]
+fn a_delivery_time_overrides_the_retry_but_not_the_ttl() {
+    let retry = Some(Retry { min_ms: 100, max_ms: 100, multiplier: None, delays: RetryType::All });
+    let (none, ten_years_ms) = (QueueLimits::default(), 315_360_000_000);
+    for (limits, until_ms, deadline_ms) in [
+        (none, 5_000, Some(5_000)),
+        (none, 1_000, None),
+        (none, u64::MAX, Some(2_000 + ten_years_ms)),
+        (QueueLimits { retry, ..none }, 2_050, Some(2_050)),
+        (QueueLimits { retry, ..none }, 1_000, Some(2_100)),
+        (QueueLimits { message_ttl_ms: Some(1_000), ..none }, 5_000, Some(3_001)),
+    ] {
+        let mut group = queue_with(limits);
+        at(&mut group, 2_000, vec![subscribe(consumer(1), 1), publish("a")]);
+        at(&mut group, 2_000, vec![settle(consumer(1), 1, 1, Outcome::Delay { until_ms, has_failed: false })]);
+        assert_eq!(group.machine.next_deadline_ms(), deadline_ms, "{limits:?}, until {until_ms}");
+    }
+}
+
+#[test]
 fn a_multiplier_makes_the_pauses_grow_exponentially() {
     let cases = [(2, [100, 200, 400, 800, 1_000]), (1, [100; 5]), (u64::MAX, [100, 1_000, 1_000, 1_000, 1_000])];
     for (multiplier, pauses) in cases {
-        let retry = Some(Retry { min_ms: 100, max_ms: 1_000, multiplier: Some(multiplier) });
+        let retry = Some(Retry { min_ms: 100, max_ms: 1_000, multiplier: Some(multiplier), delays: RetryType::All });
         let (mut group, mut now_ms) = (Group::new(QueueMachine::new()), 2_000);
         let (settings, limits) = (QueueSettings::default(), QueueLimits { retry, ..QueueLimits::default() });
         let configure = QueueCommand::Configure { queue: QUEUE, settings, limits };
@@ -88,7 +146,7 @@ fn a_multiplier_makes_the_pauses_grow_exponentially() {
 fn time_limits_that_began_without_cluster_time_are_postponed_by_the_jump_to_the_agreed_time() {
     let without_cluster_time = |time_ms| Stamp::NoClusterTime(time_ms).to_bits();
     let ready = |group: &Queue| group.machine.stats(QUEUE).expect("a queue").ready;
-    let retry = Some(Retry { min_ms: 100, max_ms: 100, multiplier: None });
+    let retry = Some(Retry { min_ms: 100, max_ms: 100, multiplier: None, delays: RetryType::All });
     let mut group = queue_with(QueueLimits { message_ttl_ms: Some(1_000), retry, ..QueueLimits::default() });
     at(
         &mut group,

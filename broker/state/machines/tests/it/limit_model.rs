@@ -6,6 +6,7 @@ use holdfast_machines::codec::{Batch, EntryBuilder, Message};
 use holdfast_machines::ids::ConsumerId;
 use holdfast_machines::queue::{
     Outcome, Overflow, QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueReply, QueueSettings, Retry,
+    RetryType,
 };
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -38,8 +39,12 @@ fn step() -> impl Strategy<Value = Step> {
 fn limits() -> impl Strategy<Value = QueueLimits> {
     let overflow = prop_oneof![Just(Overflow::DropHead), Just(Overflow::Reject), Just(Overflow::RejectAndDeadLetter)];
     let some = |max: u64| prop::option::of(0..max);
-    let retry =
-        prop::option::of((1..20u64, 20..50u64).prop_map(|(min_ms, max_ms)| Retry { min_ms, max_ms, multiplier: None }));
+    let retry = prop::option::of((1..20u64, 20..50u64).prop_map(|(min_ms, max_ms)| Retry {
+        min_ms,
+        max_ms,
+        multiplier: None,
+        delays: RetryType::All,
+    }));
     (some(50), some(5), some(30), overflow, 0..4u8, any::<bool>(), retry).prop_map(
         |(message_ttl_ms, max_length, max_bytes, overflow, max_priority, single_active, retry)| QueueLimits {
             message_ttl_ms,

@@ -9,14 +9,14 @@ use holdfast_machines::ids::{ConsumerId, MessageRef};
 use holdfast_machines::queue::Outcome::{Ack, Reject, Requeue, Return};
 use holdfast_machines::queue::{
     Bookmark, Delivery, GroupBy, Grouping, Outcome, QueueCommand, QueueLimits, QueueMachine, QueueReply, QueueSettings,
-    Retry, UnackedPlace, with_original_key,
+    Retry, RetryType, UnackedPlace, with_original_key,
 };
 use holdfast_machines::time::Stamp;
 use holdfast_machines::{Machine, MachineVersion};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-const RETRY: Option<Retry> = Some(Retry { min_ms: 100, max_ms: 100, multiplier: None });
+const RETRY: Option<Retry> = Some(Retry { min_ms: 100, max_ms: 100, multiplier: None, delays: RetryType::All });
 
 struct Shop {
     group: Group<QueueMachine>,

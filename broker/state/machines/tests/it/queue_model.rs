@@ -167,14 +167,15 @@ impl Model {
                     }
                     match outcome {
                         Outcome::Requeue => returns.count(),
-                        Outcome::Return => returns.any = true,
+                        Outcome::Return | Outcome::Release => returns.any = true,
+                        Outcome::Delay { .. } => unreachable!("this model has no time"),
                         Outcome::Ack | Outcome::Reject => {}
                     }
                     *place = match outcome {
                         Outcome::Ack => MessageState::Gone,
                         Outcome::Reject => given_up(self.settings),
                         Outcome::Requeue => returned(self.settings, *returns),
-                        Outcome::Return => MessageState::Ready,
+                        Outcome::Return | Outcome::Release | Outcome::Delay { .. } => MessageState::Ready,
                     };
                 }
             }
@@ -276,6 +277,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => Just(Outcome::Requeue),
         1 => Just(Outcome::Reject),
         1 => Just(Outcome::Return),
+        1 => Just(Outcome::Release),
     ];
     prop_oneof![
         12 => (1..6u8).prop_map(Step::Publish),

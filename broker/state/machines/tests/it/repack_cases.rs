@@ -7,7 +7,7 @@ use holdfast_machines::codec::{Batch, EntryBuilder, Message, message_at};
 use holdfast_machines::ids::MessageRef;
 use holdfast_machines::queue::{
     GroupBy, Grouping, Outcome, QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings, Repack, Retry,
-    Span,
+    RetryType, Span,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +80,8 @@ fn configure(limits: QueueLimits) -> Option<QueueCommand> {
 
 #[test]
 fn survivors_are_found_wherever_they_wait_and_only_their_contents_move() {
-    let (plain, retry) = (QueueLimits::default(), Some(Retry { min_ms: 5000, max_ms: 5000, multiplier: None }));
+    let (plain, retry) =
+        (QueueLimits::default(), Some(Retry { min_ms: 5000, max_ms: 5000, multiplier: None, delays: RetryType::All }));
     let grouping = Grouping { by: GroupBy::RoutingKey, max_unacked: 1 };
     let cases = [
         ("unacknowledged", None, None),

@@ -138,6 +138,36 @@ fn a_restore_keeps_queues_and_users_but_no_members_or_sessions() {
 }
 
 #[test]
+fn the_last_change_of_the_rabbitmq_compatibility_applies_and_a_restore_keeps_it() {
+    use holdfast_machines::Machine;
+    use holdfast_machines::meta::RabbitmqCompatibility::{Unset, V3_13, V4_3};
+    let (mut group, kept) = cluster();
+    let record = |group: &mut Group<MetaMachine>, member, value| {
+        group.lead(MetaCommand::RecordCompatibility { member: MemberId(member), value });
+        group.reload();
+        group.machine.rabbitmq_compatibility()
+    };
+    let format = group.machine.snapshot()[0];
+    for (member, value, in_effect) in [
+        (9, V4_3, Unset),
+        (1, V4_3, V4_3),
+        (2, Unset, V4_3),
+        (2, V3_13, V3_13),
+        (1, V4_3, V3_13),
+        (2, Unset, V4_3),
+        (1, Unset, Unset),
+    ] {
+        assert_eq!(record(&mut group, member, value), in_effect, "{value:?} on member {member}");
+    }
+    assert_eq!(group.machine.snapshot()[0], format, "while it is unset, snapshots are as before");
+    record(&mut group, 1, V4_3);
+    group.machine.rebootstrap(&restoration(&[(META, 40), (kept, 8)])).expect("a new cluster");
+    for (value, in_effect) in [(Unset, V4_3), (V3_13, V3_13), (Unset, Unset)] {
+        assert_eq!(record(&mut group, 4, value), in_effect, "{value:?} after the restore");
+    }
+}
+
+#[test]
 fn members_that_join_a_restored_cluster_get_replicas() {
     let (mut group, kept) = cluster();
     let (_, other) = declare(&mut group, "other", false);

@@ -142,6 +142,7 @@ impl MetaMachine {
         if let Some(boot) = member.boot {
             self.boot_ended(boot, changes)?;
         }
+        self.record_compatibility(id, crate::meta::RabbitmqCompatibility::Unset, changes)?;
         self.members.remove(&id);
         changes.push(Change::MemberRemoved { member: id });
         Ok(MetaReply::Done)

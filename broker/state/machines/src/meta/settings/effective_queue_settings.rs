@@ -5,13 +5,14 @@
 
 use crate::field_table::{Arguments, Value};
 use crate::ids::QueueId;
+use crate::meta::cluster::rabbitmq_compatibility::RabbitmqBehaviour;
 use crate::meta::machine::MetaMachine;
 use crate::meta::protocols::mqtt_sessions::MAX_RETAINED;
 use crate::meta::record_types::QueueInfo;
 use crate::meta::topology::internal_queues::{LimitRule, QueueKindRules};
 use crate::meta::topology::queue_types::QueueType;
 use crate::meta::topology::queues::queue_settings;
-use crate::queue::{Overflow, QueueLimits, QueueSettings, Retry};
+use crate::queue::{Overflow, QueueLimits, QueueSettings, Retry, RetryType};
 use crate::version::MachineVersion;
 
 /// Where the dead letters of a queue go.
@@ -57,8 +58,31 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// The pause before a returned message is delivered again. RabbitMQ distinguishes between returns that count as
-    /// failures and others. Here, every return counts.
+    fn delivery_limit(&self, behaviour: RabbitmqBehaviour) -> Option<u32> {
+        let has_policy =
+            behaviour.policies_limit_classic_deliveries || QueueType::of(self.arguments) != QueueType::Classic;
+        let rules = Rules { arguments: self.arguments, policy: self.policy.filter(|_| has_policy) };
+        rules.smallest("delivery-limit").map(|limit| u32::try_from(limit).unwrap_or(u32::MAX))
+    }
+
+    /// As in RabbitMQ 4.3, the policy's type overrides the argument, and the smaller of each two times applies.
+    fn rabbitmq_retry(&self) -> Option<Retry> {
+        let name = self.policy.and_then(|policy| policy.get("delayed-retry-type"));
+        let delays = match name.or_else(|| self.first("delayed-retry-type"))?.as_text()? {
+            "all" => RetryType::All,
+            "failed" => RetryType::Failed,
+            "returned" => RetryType::Returned,
+            _ => return None,
+        };
+        let min_ms = self.smallest("delayed-retry-min").filter(|min_ms| *min_ms > 0)?;
+        let multiplier = self.both("delayed-retry-multiplier").find(|multiplier| *multiplier > 0);
+        // RabbitMQ has no multiplier, and a constant delay would make it useless.
+        let default_max_ms = if multiplier.is_some() { u64::MAX } else { min_ms };
+        let max_ms = self.smallest("delayed-retry-max").filter(|max_ms| *max_ms > 0).unwrap_or(default_max_ms);
+        Some(Retry { min_ms, max_ms, multiplier, delays })
+    }
+
+    /// The pause before a returned message is delivered again. All types are equivalent here.
     fn retry(&self, version: MachineVersion) -> Option<Retry> {
         let kind = self.first("delayed-retry-type").and_then(Value::as_text).filter(|kind| *kind != "disabled");
         let number = |name| self.first(name).and_then(Value::as_integer).and_then(|number| u64::try_from(number).ok());
@@ -66,7 +90,8 @@ impl<'a> Rules<'a> {
         // Earlier versions have stored the argument without a look at it.
         let is_honoured = |multiplier: &u64| *multiplier > 0 && version >= MachineVersion::RETRY_MULTIPLIER;
         let multiplier = number("delayed-retry-multiplier").filter(is_honoured);
-        Some(Retry { min_ms, max_ms: number("delayed-retry-max").unwrap_or(u64::MAX).max(min_ms), multiplier })
+        let max_ms = number("delayed-retry-max").unwrap_or(u64::MAX).max(min_ms);
+        Some(Retry { min_ms, max_ms, multiplier, delays: RetryType::All })
     }
 
     fn max_priority(&self) -> u8 {
@@ -106,7 +131,8 @@ impl MetaMachine {
             }
         };
         let rules = self.rules_of(id, info);
-        let delivery_limit = rules.smallest("delivery-limit").map(|limit| u32::try_from(limit).unwrap_or(u32::MAX));
+        let behaviour = self.rabbitmq_compatibility().behaviour();
+        let delivery_limit = rules.delivery_limit(behaviour);
         let dead_letters = rules.first("dead-letter-exchange").is_some();
         let limits = QueueLimits {
             message_ttl_ms: rules.smallest("message-ttl"),
@@ -116,7 +142,7 @@ impl MetaMachine {
             overflow: rules.overflow(),
             max_priority: rules.max_priority(),
             single_active: rules.arguments.get("x-single-active-consumer") == Some(&Value::Bool(true)),
-            retry: rules.retry(self.version),
+            retry: if behaviour.has_rabbitmq_retries { rules.rabbitmq_retry() } else { rules.retry(self.version) },
             deduplicates: rules.arguments.get("x-message-deduplication") == Some(&Value::Bool(true)),
             delays: false,
         };
@@ -144,9 +170,16 @@ impl MetaMachine {
     /// How long a consumer of this queue may keep a message without acknowledging it, in milliseconds. `None` = for
     /// ever.
     pub fn consumer_timeout_ms(&self, id: QueueId) -> Option<u64> {
-        let info = self.queue(id).filter(|_| self.version >= MachineVersion::QUEUE_LIMITS)?;
+        let has_timeouts = self.version >= MachineVersion::QUEUE_LIMITS && self.has_consumer_timeouts(id);
+        let info = self.queue(id).filter(|_| has_timeouts)?;
         // Here, 0 means no limit, too. If the argument is 0, the policy's limit still applies, and vice versa.
         self.rules_of(id, info).both("consumer-timeout").filter(|timeout_ms| *timeout_ms > 0).min()
+    }
+
+    /// Whether any consumer timeout applies to this queue, even a consumer's own.
+    pub fn has_consumer_timeouts(&self, id: QueueId) -> bool {
+        !self.rabbitmq_compatibility().behaviour().timeouts_cancel_consumers
+            || self.queue(id).is_some_and(|info| QueueType::of(&info.arguments) == QueueType::Quorum)
     }
 
     /// Whether a publish to this queue may be refused because the queue is full.

@@ -67,8 +67,9 @@ const FILTER_BYTES: Kind = Kind::Number { min: MIN_FILTER_BYTES as i64, max: u8:
 const PROMOTE: Kind = Kind::OneOf(&["when-synced", "always"]);
 
 /// All keys: those of RabbitMQ, `min-in-sync-replicas` and `queue-leader-zones`.
-static KEYS: [Key; 37] = [
+static KEYS: [Key; 38] = [
     key("alternate-exchange", Kind::Text, Merge::UserOnly, SECOND),
+    key("consumer-disconnected-timeout", NOT_NEGATIVE, Merge::UserOnly, MachineVersion::RABBITMQ_COMPATIBILITY),
     key("consumer-timeout", NOT_NEGATIVE, Merge::SmallerButZero, SECOND),
     key("dead-letter-exchange", Kind::Text, Merge::UserOnly, SECOND),
     key("dead-letter-routing-key", Kind::Text, Merge::UserOnly, SECOND),

@@ -148,7 +148,7 @@ impl MetaMachine {
             let text = format!("queue name '{}' contains reserved prefix 'amq.*'", asked.name);
             return Err(Refusal { code: 403, text });
         }
-        check_arguments(&asked, self.version)?;
+        check_arguments(&asked, self)?;
         if asked.is_stream() {
             self.check_not_locked(&asked.vhost, &asked.name)?;
         }
@@ -195,7 +195,7 @@ impl MetaMachine {
             return Err(inequivalent(QueueType::ARGUMENT, &describe(asked), new, known));
         }
         check_equivalent(&declared, asked, self.version)?;
-        check_arguments(&declared, self.version)?;
+        check_arguments(&declared, self)?;
         check_settings(&declared, known)?;
         let object = Destination::Queue { name: asked.name.clone() };
         self.accounts.release(&asked.vhost, &object, Cost::of_queue(present));
@@ -629,7 +629,8 @@ fn check_type(queue: &QueueInfo, version: MachineVersion) -> Result<QueueType, R
     }
 }
 
-pub(in crate::meta) fn check_arguments(queue: &QueueInfo, version: MachineVersion) -> Result<(), Refusal> {
+pub(in crate::meta) fn check_arguments(queue: &QueueInfo, meta: &MetaMachine) -> Result<(), Refusal> {
+    let (version, unchecked) = (meta.version, meta.rabbitmq_compatibility().behaviour().unchecked_arguments);
     let what = describe(queue);
     let precondition = |text: String| Err(Refusal { code: 406, text });
     let capabilities = check_type(queue, version)?.capabilities();
@@ -637,7 +638,8 @@ pub(in crate::meta) fn check_arguments(queue: &QueueInfo, version: MachineVersio
     let multiplier_rule = Some(&MULTIPLIER_RULE).filter(|_| version >= MachineVersion::RETRY_MULTIPLIER);
     let stream_rules: &[(&str, Rule)] = if queue.is_stream() { &STREAM_RULES } else { &[] };
     let common = RULES.iter().chain(limit_rules).filter(|(name, _)| stream_rules.iter().all(|(own, _)| own != name));
-    for (name, rule) in common.chain(stream_rules).chain(multiplier_rule) {
+    for (name, rule) in common.chain(stream_rules).chain(multiplier_rule).filter(|(name, _)| !unchecked.contains(name))
+    {
         if let Some(reason) = queue.arguments.get(name).and_then(|value| rule.broken_by(value)) {
             return precondition(format!("invalid arg '{name}' for {what}: {reason}"));
         }

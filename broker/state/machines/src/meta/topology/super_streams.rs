@@ -199,7 +199,7 @@ impl MetaMachine {
         if !partition.is_stream() {
             return refuse(format!("{} can only be 'stream'", QueueType::ARGUMENT));
         }
-        check_arguments(&partition, self.version)
+        check_arguments(&partition, self)
     }
 
     /// Creates all of a super stream, or nothing. No member declares the partitions, so their leaders are spread.
