@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `management_client`, `inventory`, `queue_info`, `formatting` | the way to a cluster, and what is read from both |
 //! | `definition_filter`, `import_definitions` | which definitions come over; their dry run and import |
-//! | `source_cluster_analysis`, `plugin_compatibility`, `report` | what the report says, and its text |
+//! | `source_cluster_analysis`, `plugin_compatibility`, `version_compatibility`, `report` | what the report says, and its text |
 //! | `shovels`, `message_loss_checks`, `drain_attempt`, `drain` | the shovel of a queue; when it may begin; when it ends; the loop over all queues |
 //! | `progress`, `message_counts` | what is shown meanwhile, and at the end |
 
@@ -27,6 +27,7 @@ mod queue_info;
 mod report;
 mod shovels;
 mod source_cluster_analysis;
+mod version_compatibility;
 
 use std::io::IsTerminal;
 use std::path::PathBuf;

@@ -11,10 +11,10 @@ use super::formatting::{Name, counted, items, one_line, shown, text};
 use super::import_definitions::DryRunOutcome;
 use super::inventory::ClusterInventory;
 use super::message_loss_checks::stricter_settings;
-use super::plugin_compatibility;
 use super::queue_info::{Queue, QueueName};
 use super::report::{Report, Section};
 use super::shovels::{self, SourceAddress};
+use super::{plugin_compatibility, version_compatibility};
 
 /// The keys of policies that decide whether a message stays in its queue.
 const DROPPING: [&str; 6] =
@@ -114,6 +114,7 @@ pub fn of(
     let mut report = Report::default();
     add_definitions(inventory, selection, preflighted, &mut report);
     plugin_compatibility::add_findings(inventory, &mut report);
+    version_compatibility::add_findings(inventory, &mut report);
     let sources = sources(inventory, preflighted, source.map_or(&inventory.user, |source| &source.user), accepts_loss);
     let mut consumers = BTreeMap::new();
     for consumer in items(&inventory.consumers).iter().filter(|it| it["consumer_tag"] != shovels::CONSUMER) {
