@@ -107,7 +107,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     let consumed = (owed(world).records.len() + owed(world).transactions.len()) as u64;
     let summary = Summary { consumed, ..run::judge(world, plan)? };
     if plan.archive.is_some() {
-        let [_, last] = crate::archive::earlier_and_last(world, streams::promotion_of(seed))?;
+        let [_, last] = crate::archive::earlier_and_last(world, holdfast_archive::Promotion::Failover)?;
         origin = Some((owed(world), last));
     }
     if let Some((mut owed, disk)) = origin {

@@ -53,7 +53,7 @@ const SUCCESSOR_SERVES_US: u64 = SECOND_US;
 type Origin = (SimDisk, RequiredState);
 
 /// How the standby of a run with an archive is promoted.
-pub(crate) fn promotion_of(seed: u64) -> Promotion {
+fn promotion_of(seed: u64) -> Promotion {
     if seed % 16 == 8 { Promotion::Switchover } else { Promotion::Failover }
 }
 
