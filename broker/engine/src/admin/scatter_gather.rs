@@ -303,7 +303,7 @@ impl Member {
         let parts = self.report(&query);
         let last = parts.len() - 1;
         let reads_resources = from == self.cluster.me()
-            || self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::NEWEST);
+            || self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::RESOURCE_REPORTS);
         for (at, mut part) in parts.into_iter().enumerate() {
             let is_last = at == last;
             if !reads_resources {

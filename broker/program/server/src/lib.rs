@@ -48,3 +48,5 @@ pub const BUILT_IN_PLUGINS: [&str; 15] = [
     "rabbitmq_shovel_management",
     "rabbitmq_web_dispatch",
 ];
+
+pub use holdfast_os::host_name;

@@ -172,6 +172,8 @@ impl MachineVersion {
     pub const TERM_HISTORIES: MachineVersion = MachineVersion(11);
     /// A checkpoint may record that its replica has freed bodies for an incoming Raft snapshot.
     pub const FREED_BODIES: MachineVersion = MachineVersion(13);
+    /// Members report their files and threads, the memory of queues, and what transactions hold.
+    pub const RESOURCE_REPORTS: MachineVersion = MachineVersion(13);
     /// A restored or promoted cluster remembers the clusters that it continues.
     pub const ANCESTORS: MachineVersion = MachineVersion(11);
     /// A lost retained message that is appended replaces its topic's present one.

@@ -19,6 +19,7 @@ use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, whole};
+use crate::responses::node_names::NodeNames;
 use crate::responses::pagination::{Listing, QueryParams, list, long_list, long_list_permit, one};
 use crate::topology::queues::rates_json;
 use crate::{ApiResult, Management, Shared, done};
@@ -67,18 +68,21 @@ impl Management {
         is_wanted: impl Fn(&ClientReport) -> bool,
     ) -> ApiResult {
         let wanted = async { Ok(self.seen_by(caller).await?.into_iter().filter(|(_, it)| is_wanted(it)).collect()) };
-        long_list(query, wanted, write_connection).await
+        long_list(query, wanted, |known, out| write_connection(known, caller.node_names(), out)).await
     }
 
     /// Lists parts of the connections that the caller sees: of those to this virtual host, or of all.
     async fn list_parts(&self, caller: &Caller, query: &QueryParams, vhost: Option<&str>, parts: Parts) -> ApiResult {
-        let listing = Listing::of(&query.0)?;
+        let (listing, names) = (Listing::of(&query.0)?, caller.node_names());
         let _permit = long_list_permit().await;
         let mut clients = self.seen_by(caller).await?;
         clients.retain(|(_, client)| vhost.is_none_or(|vhost| client.vhost == vhost));
         long_work(|| match parts {
-            Parts::Channels => listing.respond(&channels_among(&clients).collect::<Vec<_>>(), write_channel),
-            Parts::Consumers => listing.respond(&consumers_among(&clients).collect::<Vec<_>>(), write_consumer),
+            Parts::Channels => {
+                listing.respond(&channels_among(&clients).collect::<Vec<_>>(), |it, out| write_channel(it, names, out))
+            }
+            Parts::Consumers => listing
+                .respond(&consumers_among(&clients).collect::<Vec<_>>(), |it, out| write_consumer(it, names, out)),
         })
         .await
     }
@@ -91,7 +95,7 @@ impl Management {
             client.vhost == vhost && (caller.is_monitor() || client.user == caller.identity.name)
         });
         let consumers = consumers_among(&clients).filter(|(_, _, consumer)| consumer.queue == queue);
-        Ok(consumers.map(|consumer| whole(|out| write_consumer(&consumer, out))).collect())
+        Ok(consumers.map(|consumer| whole(|out| write_consumer(&consumer, caller.node_names(), out))).collect())
     }
 
     async fn named(&self, caller: &Caller, name: &str) -> Result<MemberClient, Refusal> {
@@ -146,7 +150,7 @@ fn own_name(client: &ClientReport) -> &str {
 }
 
 /// Describes the channel of a consumer or a publisher. RabbitMQ has no `user_provided_name` here.
-pub(crate) fn channel_details(member: &str, place: &ChannelPlace) -> Json {
+pub(crate) fn channel_details(member: &str, place: &ChannelPlace, names: NodeNames) -> Json {
     let ChannelPlace { channel, peer, user, own_name, .. } = place;
     let (peer_host, peer_port) = host_and_port(peer);
     let name = connection_name(member, peer);
@@ -154,7 +158,7 @@ pub(crate) fn channel_details(member: &str, place: &ChannelPlace) -> Json {
         "name": format!("{name} ({channel})"),
         "number": channel,
         "connection_name": name,
-        "node": member,
+        "node": names.of(member),
         "peer_host": peer_host,
         "peer_port": peer_port,
         "user": user,
@@ -165,10 +169,10 @@ pub(crate) fn channel_details(member: &str, place: &ChannelPlace) -> Json {
     json
 }
 
-fn write_connection(known: &MemberClient, out: &mut Fields) {
+fn write_connection(known: &MemberClient, names: NodeNames, out: &mut Fields) {
     let (member, client) = known;
     out.add("name", || name_of(known));
-    out.add("node", || member);
+    out.add("node", || names.of(member));
     out.add("user", || &client.user);
     out.add("vhost", || &client.vhost);
     out.add("user_who_performed_action", || &client.user);
@@ -221,11 +225,11 @@ fn channel_name(known: &MemberClient, channel: &ChannelReport) -> String {
     format!("{} ({})", name_of(known), channel.number)
 }
 
-fn write_channel(&(known, channel): &Channel, out: &mut Fields) {
+fn write_channel(&(known, channel): &Channel, names: NodeNames, out: &mut Fields) {
     let (member, client) = known;
     out.add("name", || channel_name(known, channel));
     out.add("number", || channel.number);
-    out.add("node", || member);
+    out.add("node", || names.of(member));
     out.add("user", || &client.user);
     out.add("vhost", || &client.vhost);
     out.add("user_who_performed_action", || &client.user);
@@ -278,7 +282,7 @@ fn channel_stats(channel: &ChannelReport) -> Json {
     stats
 }
 
-fn write_consumer(&((member, client), channel, consumer): &Consumer, out: &mut Fields) {
+fn write_consumer(&((member, client), channel, consumer): &Consumer, names: NodeNames, out: &mut Fields) {
     out.add("consumer_tag", || &consumer.tag);
     out.add("ack_required", || !consumer.no_ack);
     out.add_some("active", || consumer.activity.map(|activity| activity != ConsumerActivity::Waiting));
@@ -307,7 +311,7 @@ fn write_consumer(&((member, client), channel, consumer): &Consumer, out: &mut F
             user: client.user.clone(),
             own_name: own_name(client).to_owned(),
         };
-        channel_details(member, &place)
+        channel_details(member, &place, names)
     });
 }
 
@@ -340,7 +344,7 @@ async fn connection(
     query: QueryParams,
 ) -> ApiResult {
     let known = management.named(&caller, &name).await?;
-    one(whole(|out| write_connection(&known, out)), &query)
+    one(whole(|out| write_connection(&known, caller.node_names(), out)), &query)
 }
 
 async fn connections_of(
@@ -412,7 +416,8 @@ async fn channels_of(
 ) -> ApiResult {
     let known = management.named(&caller, &name).await?;
     let channels = channels_among(std::slice::from_ref(&known));
-    let mut channels: Vec<Json> = channels.map(|channel| whole(|out| write_channel(&channel, out))).collect();
+    let mut channels: Vec<Json> =
+        channels.map(|channel| whole(|out| write_channel(&channel, caller.node_names(), out))).collect();
     management.add_paths(&caller, &query, &known, &mut channels).await?;
     list(channels, &query)
 }
@@ -422,8 +427,11 @@ async fn channel(State(management): Shared, caller: Caller, Path(name): Path<Str
     let known = management.named(&caller, connection).await?;
     let found = known.1.channels.iter().find(|channel| channel_name(&known, channel) == name);
     let found = found.ok_or_else(Refusal::missing)?;
-    let mut json = whole(|out| write_channel(&(&known, found), out));
-    let consumers = found.consumers.iter().map(|consumer| whole(|out| write_consumer(&(&known, found, consumer), out)));
+    let mut json = whole(|out| write_channel(&(&known, found), caller.node_names(), out));
+    let consumers = found
+        .consumers
+        .iter()
+        .map(|consumer| whole(|out| write_consumer(&(&known, found, consumer), caller.node_names(), out)));
     json["consumer_details"] = consumers.collect();
     management.add_paths(&caller, &query, &known, std::slice::from_mut(&mut json)).await?;
     one(json, &query)

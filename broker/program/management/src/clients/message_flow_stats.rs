@@ -11,12 +11,14 @@ use crate::Management;
 use crate::clients::connections::{channel_details, extend};
 use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
+use crate::responses::node_names::NodeNames;
 use crate::responses::pagination::{QueryParams, flag};
 use crate::topology::queues::rates_json;
 
 /// The [`MessagePaths`] of all members together. Each entry with a channel begins with the name of its member.
 #[derive(Default)]
 pub(crate) struct Paths {
+    names: NodeNames,
     published: Vec<(String, ChannelPlace, String, Rate)>,
     filled: Vec<(String, ChannelPlace, String, Rate)>,
     /// By exchange and queue.
@@ -41,7 +43,7 @@ impl Management {
             return Ok(None);
         }
         let reports = self.ask(manage::Paths { end }).await?;
-        let mut all = Paths::default();
+        let mut all = Paths { names: caller.node_names(), ..Paths::default() };
         let sees = |place: &ChannelPlace| caller.is_monitor() || place.user == caller.identity.name;
         for (member, MessagePaths { published, filled, routed, delivered }) in reports {
             let with_member = |((place, name), counts)| (member.clone(), place, name, counts);
@@ -80,10 +82,10 @@ impl Paths {
             .iter()
             .map(|((exchange, _), rate)| json!({ "stats": published(*rate), "exchange": named(vhost, exchange) }));
         let publishers = self.filled.iter().map(|(member, place, _, rate)| {
-            json!({ "stats": published(*rate), "channel_details": channel_details(member, place) })
+            json!({ "stats": published(*rate), "channel_details": channel_details(member, place, self.names) })
         });
         let deliveries = self.delivered.iter().map(|(member, place, _, counts)| {
-            json!({ "stats": delivered(*counts), "channel_details": channel_details(member, place) })
+            json!({ "stats": delivered(*counts), "channel_details": channel_details(member, place, self.names) })
         });
         let lists: Json = json!({
             "incoming": incoming.collect::<Vec<_>>(),
@@ -97,7 +99,7 @@ impl Paths {
     pub(crate) fn add_to_exchange(&self, exchange: &mut Json) {
         let vhost = exchange["vhost"].as_str().unwrap_or_default();
         let incoming = self.published.iter().map(|(member, place, _, rate)| {
-            json!({ "stats": published(*rate), "channel_details": channel_details(member, place) })
+            json!({ "stats": published(*rate), "channel_details": channel_details(member, place, self.names) })
         });
         let outgoing = self
             .routed

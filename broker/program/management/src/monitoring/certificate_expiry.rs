@@ -90,7 +90,7 @@ fn expiring(node: &str, listener: &TlsListener, ends: &CertificateExpiries, unti
 
 pub(crate) async fn check(
     State(management): Shared,
-    _: Caller,
+    caller: Caller,
     Path((within, unit)): Path<(String, String)>,
 ) -> ApiResult {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
@@ -98,7 +98,7 @@ pub(crate) async fn check(
     let (clients, members) = management.tls.expiries();
     let found = management.tls_listeners.iter().filter_map(|listener| {
         let ends = if listener.is_for_clients { &clients } else { &members };
-        expiring(&management.member, listener, ends, until)
+        expiring(&caller.node_names().of(&management.member), listener, ends, until)
     });
     let found: Vec<Json> = found.collect();
     if found.is_empty() { ok() } else { failed("Certificates expiring", "expired", json!(found)) }

@@ -22,6 +22,7 @@ use crate::messages::amqp_session::{AmqpSession, Content, short};
 use crate::monitoring::certificate_expiry;
 use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
+use crate::responses::node_names::NodeNames;
 use crate::{ApiResult, Management, Shared, json as answer};
 
 /// The queue of the aliveness test. As in RabbitMQ, it is not deleted after the test.
@@ -59,31 +60,33 @@ pub(crate) fn failed(reason: &str, field: &str, value: Json) -> ApiResult {
     Ok((StatusCode::SERVICE_UNAVAILABLE, axum::Json(body)).into_response())
 }
 
-fn judge_alarms(alarms: Vec<Alarm>) -> ApiResult {
+fn judge_alarms(alarms: Vec<Alarm>, names: NodeNames) -> ApiResult {
     let mut found = Vec::new();
     for alarm in alarms {
         let resources = [("memory", alarm.memory), ("disk", alarm.disk)];
         let on = resources.into_iter().filter(|(_, is_on)| *is_on);
-        found.extend(on.map(|(resource, _)| json!({ "node": alarm.member, "resource": resource })));
+        found.extend(on.map(|(resource, _)| json!({ "node": names.of(&alarm.member), "resource": resource })));
     }
     if found.is_empty() { ok() } else { failed("There are alarms in effect", "alarms", json!(found)) }
 }
 
-async fn alarms(State(management): Shared, _: Caller) -> ApiResult {
-    judge_alarms(management.health().await?.alarms)
+async fn alarms(State(management): Shared, caller: Caller) -> ApiResult {
+    judge_alarms(management.health().await?.alarms, caller.node_names())
 }
 
-async fn local_alarms(State(management): Shared, _: Caller) -> ApiResult {
+async fn local_alarms(State(management): Shared, caller: Caller) -> ApiResult {
     let mut alarms = management.health().await?.alarms;
     alarms.retain(|alarm| alarm.member == management.member);
-    judge_alarms(alarms)
+    judge_alarms(alarms, caller.node_names())
 }
 
-async fn is_in_service(State(management): Shared, _: Caller) -> ApiResult {
+async fn is_in_service(State(management): Shared, caller: Caller) -> ApiResult {
     let health = management.health().await?;
     match health.ready && health.quorum {
         true => ok(),
-        false => failed("this member does not serve clients now", "node", json!(management.member)),
+        false => {
+            failed("this member does not serve clients now", "node", json!(caller.node_names().of(&management.member)))
+        }
     }
 }
 
@@ -94,13 +97,18 @@ async fn serves_clients(State(management): Shared, caller: Caller) -> ApiResult 
         archive.superseded.is_some() || archive.hand_over.is_some_and(|last| !is_over(last.stage))
     });
     match is_closed {
-        true => failed("this cluster is handed over or superseded", "node", json!(management.member)),
+        true => failed(
+            "this cluster is handed over or superseded",
+            "node",
+            json!(caller.node_names().of(&management.member)),
+        ),
         false => is_in_service(State(management), caller).await,
     }
 }
 
 /// As [`is_in_service`] for any member, as far as this one knows it from heartbeats.
 async fn member_is_in_service(State(management): Shared, caller: Caller, Path(name): Path<String>) -> ApiResult {
+    let name = if name == management.member { name } else { management.member_named(&name).await? };
     if name == management.member {
         return is_in_service(State(management), caller).await;
     }
@@ -108,8 +116,11 @@ async fn member_is_in_service(State(management): Shared, caller: Caller, Path(na
     named.retain(|member| member.name == name);
     match named.iter().any(|member| member.live && member.ready) {
         true => ok(),
-        false if named.is_empty() => Err(Refusal::missing()),
-        false => failed("that member does not answer, or does not serve clients now", "node", json!(name)),
+        false => failed(
+            "that member does not answer, or does not serve clients now",
+            "node",
+            json!(caller.node_names().of(&name)),
+        ),
     }
 }
 
@@ -132,10 +143,10 @@ async fn has_target_size(State(management): Shared, _: Caller) -> ApiResult {
     if online >= target { ok() } else { failed(&reason, "online", json!(online)) }
 }
 
-async fn has_metadata(State(management): Shared, _: Caller) -> ApiResult {
+async fn has_metadata(State(management): Shared, caller: Caller) -> ApiResult {
     match management.health().await?.machine_version {
         Some(_) => ok(),
-        None => failed("this member has no metadata yet", "node", json!(management.member)),
+        None => failed("this member has no metadata yet", "node", json!(caller.node_names().of(&management.member))),
     }
 }
 

@@ -14,6 +14,7 @@ use crate::monitoring::overview::{churn_json, exchange_types};
 use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, whole};
+use crate::responses::node_names::NodeNames;
 use crate::responses::pagination::{QueryParams, flag, list, one};
 use crate::{ApiResult, Management, Shared};
 
@@ -25,7 +26,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/nodes/{name}/memory/relative", get(relative_memory))
 }
 
-async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
+async fn node_list(management: &Management, names: NodeNames) -> Result<Vec<Json>, Refusal> {
     let (health, report, counters) =
         tokio::try_join!(management.health(), management.members_report(), management.counters())?;
     let members = health.members.iter().map(|member| {
@@ -33,7 +34,7 @@ async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
         let reported = status.stats;
         let alarms = health.alarms.iter().find(|it| it.member == member.name).cloned().unwrap_or_default();
         let mut node = json!({
-            "name": member.name,
+            "name": names.of(&member.name),
             "type": "disc",
             "running": member.live,
             "being_drained": member.live && !member.ready,
@@ -46,6 +47,7 @@ async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
             "disk_free": reported.disk_free_bytes,
             "disk_free_limit": reported.disk_limit_bytes,
             "sockets_used": reported.connections,
+            "rabbitmq_version": management.rabbitmq_behaviour().version,
             "rates_mode": "basic",
             "mem_calculation_strategy": "rss",
             "enabled_plugins": BUILT_IN_PLUGINS,
@@ -80,12 +82,13 @@ fn write_resources(resources: &MemberResources, out: &mut Fields) {
 
 async fn nodes(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     caller.need_monitor()?;
-    list(node_list(&management).await?, &query)
+    list(node_list(&management, caller.node_names()).await?, &query)
 }
 
 async fn node(State(management): Shared, caller: Caller, Path(name): Path<String>, query: QueryParams) -> ApiResult {
     caller.need_monitor()?;
-    let nodes = node_list(&management).await?;
+    let nodes = node_list(&management, caller.node_names()).await?;
+    let name = caller.node_names().of(&management.member_named(&name).await?);
     let mut node = nodes.into_iter().find(|node| node["name"] == name.as_str()).ok_or_else(Refusal::missing)?;
     if flag(&query, "memory") {
         node["memory"] = memory_json(node["mem_used"].as_u64().unwrap_or_default());
@@ -139,7 +142,7 @@ fn memory_json(bytes: u64) -> Json {
 
 async fn used_bytes(management: &Management, caller: &Caller, name: &str) -> Result<u64, Refusal> {
     caller.need_monitor()?;
-    let report = management.members_report().await?;
+    let (name, report) = tokio::try_join!(management.member_named(name), management.members_report())?;
     Ok(report.members.iter().find(|member| member.name == name).ok_or_else(Refusal::missing)?.stats.memory_bytes)
 }
 

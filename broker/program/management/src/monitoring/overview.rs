@@ -14,6 +14,7 @@ use crate::clients::connections::extend;
 use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::whole;
+use crate::responses::node_names::NodeNames;
 use crate::responses::pagination::{QueryParams, flag, no_objects, one};
 use crate::topology::queues::{rates_json, stats_json, write_lengths};
 use crate::{ApiResult, Management, Shared, json as answer};
@@ -38,20 +39,20 @@ impl Management {
         self.ask(manage::Counters {}).await
     }
 
-    pub(crate) fn listeners(&self) -> Vec<Json> {
+    pub(crate) fn listeners(&self, names: NodeNames) -> Vec<Json> {
         let listener = |(protocol, address): &(&str, std::net::SocketAddr)| {
             let (ip_address, port) = (address.ip(), address.port());
             let tls = self.tls_listeners.iter().any(|it| it.address == *address);
-            json!({ "node": self.member, "protocol": protocol, "ip_address": ip_address, "port": port, "tls": tls })
+            json!({ "node": names.of(&self.member), "protocol": protocol, "ip_address": ip_address, "port": port, "tls": tls })
         };
         self.listeners.iter().map(listener).collect()
     }
 
     /// The listeners of the management API. As in RabbitMQ, the port is a text.
-    fn contexts(&self) -> Vec<Json> {
+    fn contexts(&self, names: NodeNames) -> Vec<Json> {
         let context = |(_, address): &(&str, std::net::SocketAddr)| {
             let (ip, port) = (address.ip(), address.port().to_string());
-            json!({ "node": self.member, "description": "Holdfast management", "path": "/", "ip": ip, "port": port })
+            json!({ "node": names.of(&self.member), "description": "Holdfast management", "path": "/", "ip": ip, "port": port })
         };
         self.listeners.iter().filter(|(protocol, _)| matches!(*protocol, "http" | "https")).map(context).collect()
     }
@@ -95,7 +96,7 @@ async fn overview(State(management): Shared, caller: Caller, query: QueryParams)
         "product_name": "Holdfast",
         "product_version": env!("CARGO_PKG_VERSION"),
         "cluster_name": management.cluster_name().await?,
-        "node": management.member,
+        "node": caller.node_names().of(&management.member),
         "cluster_tags": tags.unwrap_or_else(|| json!({})),
         "node_tags": {},
         "rates_mode": "basic",
@@ -118,8 +119,8 @@ async fn overview(State(management): Shared, caller: Caller, query: QueryParams)
             "exchanges": exchanges,
             "queues": totals.iter().map(|totals| totals.queues).sum::<usize>(),
         },
-        "listeners": management.listeners(),
-        "contexts": management.contexts(),
+        "listeners": management.listeners(caller.node_names()),
+        "contexts": management.contexts(caller.node_names()),
     });
     if let Some(name) = management.clients.metrics().rabbitmq_compatibility.get().name() {
         overview["rabbitmq_compatibility"] = json!(name);

@@ -15,7 +15,7 @@ use holdfast_access::{Identity, LoginAttempt, LoginRefusal, Role, Source};
 use holdfast_engine::RefusedLogins;
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{AccessReport, NameSelector, Vhosts};
-use holdfast_machines::meta::UserInfo;
+use holdfast_machines::meta::{RabbitmqBehaviour, RabbitmqCompatibility, UserInfo};
 use holdfast_server::clock_and_randomness::Clock;
 use holdfast_server::monitoring::http_request_audit::AuditedRequest;
 use holdfast_server::network::http_server::{ByCertificate, HttpConnection};
@@ -24,14 +24,19 @@ use holdfast_server::security::passwords::LoginPort;
 use crate::Management;
 use crate::request_guards::csrf::check_origin;
 use crate::responses::errors::Refusal;
+use crate::responses::node_names::NodeNames;
 
 /// The console sends this header with each request.
 const CONSOLE: &str = "x-holdfast-console";
+/// For the console, the operator and `rabbitmqctl`, which compare responses with those of Holdfast's own routes.
+const NATIVE: RabbitmqBehaviour = RabbitmqCompatibility::Unset.behaviour();
 
 /// The user who sent a request.
 #[derive(Clone)]
 pub(crate) struct Caller {
     pub(crate) identity: Identity,
+    /// Decides the form of the responses.
+    pub(crate) behaviour: RabbitmqBehaviour,
     /// All virtual hosts in the order of their names, and for each whether the user may enter it.
     vhosts: Vec<(String, bool)>,
 }
@@ -78,13 +83,13 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
         let refused = || match parts.headers.contains_key(CONSOLE) {
             // The console shows its own login form, so the browser must not ask for the password.
             true => Refusal::not_authorised("Not_Authorized"),
-            false => Refusal::not_authenticated(),
+            false => Refusal::not_authenticated(management.rabbitmq_behaviour().http_challenge),
         };
         if parts.extensions.get::<ByCertificate>().is_some() && !parts.headers.contains_key(AUTHORIZATION) {
             // This caller is not a user, so requests that need a user's AMQP session are refused.
             let identity = Identity::admin_certificate();
             AuditedRequest::logged_in(parts, &identity);
-            return Ok(Self(Caller { identity, vhosts: Vec::new() }));
+            return Ok(Self(Caller { identity, behaviour: NATIVE, vhosts: Vec::new() }));
         }
         let header = parts.headers.get(AUTHORIZATION).ok_or_else(refused)?;
         let Some((name, password)) = header.to_str().ok().and_then(credentials) else {
@@ -118,7 +123,8 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
         }
         logins.count(true);
         AuditedRequest::logged_in(parts, &identity);
-        let caller = Caller { identity, vhosts: Vec::new() };
+        let behaviour = if parts.headers.contains_key(CONSOLE) { NATIVE } else { management.rabbitmq_behaviour() };
+        let caller = Caller { identity, behaviour, vhosts: Vec::new() };
         if !caller.is(Role::Management) {
             return Err(Refusal::not_authorised("Not management user"));
         }
@@ -148,6 +154,10 @@ impl FromRequestParts<Arc<Management>> for Caller {
 }
 
 impl LoggedIn {
+    pub(crate) fn behaviour(&self) -> RabbitmqBehaviour {
+        self.0.behaviour
+    }
+
     pub(crate) fn need_administrator(&self) -> Result<(), Refusal> {
         self.0.need_administrator()
     }
@@ -183,6 +193,10 @@ fn credentials(header: &str) -> Option<(String, String)> {
 impl Caller {
     fn is(&self, role: Role) -> bool {
         role.is_held_by(&self.identity)
+    }
+
+    pub(crate) fn node_names(&self) -> NodeNames {
+        NodeNames { prefix: self.behaviour.node_name_prefix }
     }
 
     pub(crate) fn is_administrator(&self) -> bool {
@@ -274,7 +288,11 @@ mod tests {
     #[test]
     fn tags_decide_what_a_user_may_see_and_change() {
         let vhosts = vec![("/".to_owned(), true), ("other".to_owned(), false)];
-        let caller = |tag: &str| Caller { identity: Identity::stored("user", &[tag.into()]), vhosts: vhosts.clone() };
+        let caller = |tag: &str| Caller {
+            identity: Identity::stored("user", &[tag.into()]),
+            behaviour: NATIVE,
+            vhosts: vhosts.clone(),
+        };
         // Each case: the user's tag, whether the user sees the other virtual host, and where the user may change
         // policies: in the user's own virtual host, and in the other one.
         let cases = [

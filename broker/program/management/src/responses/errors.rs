@@ -15,7 +15,8 @@ pub(crate) struct Refusal {
     status: StatusCode,
     error: &'static str,
     reason: String,
-    asks_for_password: bool,
+    /// The header that asks for a password.
+    challenge: Option<&'static str>,
     /// For the audit log, if the status does not tell.
     outcome: Option<AuditOutcome>,
 }
@@ -26,7 +27,7 @@ impl Refusal {
         if reason.len() > MAX_REASON_BYTES {
             reason = format!("{}…", &reason[..reason.floor_char_boundary(MAX_REASON_BYTES)]);
         }
-        Self { status, error, reason, asks_for_password: false, outcome: None }
+        Self { status, error, reason, challenge: None, outcome: None }
     }
 
     pub(crate) fn bad(reason: impl Into<String>) -> Self {
@@ -39,9 +40,9 @@ impl Refusal {
     }
 
     /// The login is missing or wrong.
-    pub(crate) fn not_authenticated() -> Self {
+    pub(crate) fn not_authenticated(challenge: &'static str) -> Self {
         let refusal = Self::new(StatusCode::UNAUTHORIZED, "not_authorized", "Not_Authorized");
-        Self { asks_for_password: true, ..refusal }
+        Self { challenge: Some(challenge), ..refusal }
     }
 
     /// The user may not do this. RabbitMQ answers with 401 here, too.
@@ -96,9 +97,8 @@ impl IntoResponse for Refusal {
         if let Some(outcome) = self.outcome {
             response.extensions_mut().insert(outcome);
         }
-        if self.asks_for_password {
-            let realm = header::HeaderValue::from_static("Basic realm=\"Holdfast management\"");
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, realm);
+        if let Some(challenge) = self.challenge {
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, header::HeaderValue::from_static(challenge));
         }
         response
     }

@@ -3,5 +3,6 @@
 pub(crate) mod amqp_table_json;
 pub(crate) mod errors;
 pub(crate) mod field_selection;
+pub(crate) mod node_names;
 pub(crate) mod pagination;
 mod time_series;

@@ -19,6 +19,7 @@ use sha2::{Digest, Sha256};
 
 use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
+use crate::responses::node_names::NodeNames;
 use crate::responses::pagination::{QueryParams, long_list, one};
 use crate::shovels_and_federation::parameters::parameter_json;
 use crate::{ApiResult, Management, Shared};
@@ -29,19 +30,21 @@ const CONSUMER_TAG: &str = "federation-link-";
 pub(crate) fn router() -> Router<Arc<Management>> {
     let is_shovel = |link: &LinkReport| link.name.kind == LinkKind::Shovel;
     let is_federation = |link: &LinkReport| link.name.kind != LinkKind::Shovel;
-    let listing = |is_listed: fn(&LinkReport) -> bool, describe: fn(&LinkReport) -> Option<Json>| {
+    let listing = |is_listed: fn(&LinkReport) -> bool, describe: fn(&LinkReport, NodeNames) -> Option<Json>| {
         get(
             move |State(management): Shared, caller: Caller, vhost: Option<Path<String>>, query: QueryParams| async move {
                 let vhosts = vhost.map_or_else(|| Ok(caller.visible()), |Path(vhost)| caller.sees(&vhost))?;
                 let listed = async { Ok(management.links(vhosts).await?.into_iter().filter(is_listed).collect()) };
-                long_list(&query, listed, |link: &LinkReport, out| out.add_all(&describe(link).unwrap_or_default()))
-                    .await
+                long_list(&query, listed, |link: &LinkReport, out| {
+                    out.add_all(&describe(link, caller.node_names()).unwrap_or_default())
+                })
+                .await
             },
         )
     };
     Router::new()
-        .route("/links", listing(|_| true, |link| Some(link_json(link))))
-        .route("/links/{vhost}", listing(|_| true, |link| Some(link_json(link))))
+        .route("/links", listing(|_| true, |link, _| Some(link_json(link))))
+        .route("/links/{vhost}", listing(|_| true, |link, _| Some(link_json(link))))
         .route("/shovels", listing(is_shovel, shovel_json))
         .route("/shovels/{vhost}", listing(is_shovel, shovel_json))
         .route("/shovels/vhost/{vhost}/{name}", get(shovel))
@@ -67,8 +70,9 @@ async fn shovel(
     let vhosts = caller.sees(&vhost)?;
     let name = ParameterName { vhost, component: Component::Shovel, name };
     let parameter = management.link_parameter(&name).await?.ok_or_else(Refusal::missing)?;
-    let status =
-        management.links(vhosts).await?.iter().filter(|link| link.name.name == name.name).find_map(shovel_json);
+    let links = management.links(vhosts).await?;
+    let mut named = links.iter().filter(|link| link.name.name == name.name);
+    let status = named.find_map(|link| shovel_json(link, caller.node_names()));
     one(joined([parameter_json(&name, &masked(&parameter.json)), status.unwrap_or_default()]), &query)
 }
 
@@ -179,7 +183,7 @@ fn link_json(link: &LinkReport) -> Json {
     })
 }
 
-fn shovel_json(link: &LinkReport) -> Option<Json> {
+fn shovel_json(link: &LinkReport, names: NodeNames) -> Option<Json> {
     if link.name.kind != LinkKind::Shovel {
         return None;
     }
@@ -205,7 +209,7 @@ fn shovel_json(link: &LinkReport) -> Option<Json> {
     };
     let or_unlimited = |count: Option<u64>| count.map_or(json!("unlimited"), |count| json!(count));
     let whole = json!({
-        "node": link.member, "timestamp": timestamp_of(link), "name": link.name.name, "vhost": link.name.vhost,
+        "node": link.member.as_ref().map(|member| names.of(member)), "timestamp": timestamp_of(link), "name": link.name.name, "vhost": link.name.vhost,
         "type": "dynamic", "state": state, "reason": reason_of(link),
         "blocked_status": matches!(status.state, LinkState::Running | LinkState::Blocked).then_some(state),
         "forwarded": status.counts.forwarded, "pending": status.pending, "remaining": or_unlimited(status.remaining),
@@ -215,7 +219,7 @@ fn shovel_json(link: &LinkReport) -> Option<Json> {
     Some(joined([whole, end(Side::Source, "src"), end(Side::Destination, "dest")]))
 }
 
-fn federation_json(link: &LinkReport) -> Option<Json> {
+fn federation_json(link: &LinkReport, names: NodeNames) -> Option<Json> {
     let (kind, local, upstream) = kind_of(&link.name);
     let status = match link.status.state {
         LinkState::Starting => "starting",
@@ -231,7 +235,7 @@ fn federation_json(link: &LinkReport) -> Option<Json> {
         _ => None,
     };
     Some(joined([json!({
-        "node": link.member, kind: local?, format!("upstream_{kind}"): upstream, "consumer_tag": consumer_tag,
+        "node": link.member.as_ref().map(|member| names.of(member)), kind: local?, format!("upstream_{kind}"): upstream, "consumer_tag": consumer_tag,
         "type": kind, "vhost": link.name.vhost, "upstream": link.name.name, "id": id_of(&link.name),
         "status": status, "error": reason_of(link), "uri": uri_of(link, Side::Source), "timestamp": timestamp_of(link),
         "warnings": warnings_of(link),

@@ -11,6 +11,7 @@ use holdfast_engine::admin::{NamedConsumer, QueueDetail, Vhosts};
 use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::Fields;
+use crate::responses::node_names::NodeNames;
 use crate::responses::pagination::{QueryParams, list, long_list};
 use crate::topology::queues::write_queue;
 use crate::{ApiResult, Management, Shared};
@@ -87,10 +88,12 @@ fn rows_of(stream: &QueueDetail) -> impl Iterator<Item = Row> {
 }
 
 impl Management {
-    async fn list_streams(&self, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
+    async fn list_streams(&self, vhosts: Vhosts, names: NodeNames, query: &QueryParams) -> ApiResult {
         let live = self.reachable_members().await?;
-        long_list(query, self.ask(manage::Streams { vhosts }), |stream, out| write_queue(stream, &live, true, out))
-            .await
+        long_list(query, self.ask(manage::Streams { vhosts }), |stream, out| {
+            write_queue(stream, &live, names, true, out)
+        })
+        .await
     }
 
     async fn list_named_consumers(&self, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
@@ -110,7 +113,7 @@ async fn no_clients_in(caller: Caller, Path(vhost): Path<String>, query: QueryPa
 }
 
 async fn streams(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
-    management.list_streams(caller.visible(), &query).await
+    management.list_streams(caller.visible(), caller.node_names(), &query).await
 }
 
 async fn streams_in(
@@ -119,7 +122,7 @@ async fn streams_in(
     Path(vhost): Path<String>,
     query: QueryParams,
 ) -> ApiResult {
-    management.list_streams(caller.sees(&vhost)?, &query).await
+    management.list_streams(caller.sees(&vhost)?, caller.node_names(), &query).await
 }
 
 async fn consumers(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {

@@ -26,6 +26,7 @@ use crate::request_guards::authentication::Caller;
 use crate::responses::amqp_table_json;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::{Fields, rate_json, whole};
+use crate::responses::node_names::NodeNames;
 use crate::responses::pagination::{Listing, QueryParams, flag, long_list, long_list_permit, needs, one};
 use crate::streams::list_streams_and_consumers::write_stream;
 use crate::{ApiResult, Management, Shared, done, parse, put};
@@ -65,17 +66,17 @@ impl Management {
         Ok(members.filter(|member| member.live).map(|member| member.name).collect())
     }
 
-    async fn list_queues(&self, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
+    async fn list_queues(&self, vhosts: Vhosts, names: NodeNames, query: &QueryParams) -> ApiResult {
         let (counted, listing, live) = (with_totals(query), Listing::of(&query.0)?, self.reachable_members().await?);
-        let write = |queue: &QueueDetail, out: &mut Fields| write_queue(queue, &live, counted, out);
+        let write = |queue: &QueueDetail, out: &mut Fields| write_queue(queue, &live, names, counted, out);
         if !listing.is_page_by(&NAMING) {
             return long_list(query, self.queues(vhosts, None, counted), write).await;
         }
         // The names decide which queues are on the page, so nobody needs to describe or count the others.
         let (queues, counts) = {
             let _permit = long_list_permit().await;
-            let names = self.ask(manage::QueueNames { vhosts }).await?;
-            let chosen = long_work(|| listing.choose(&names, write_name)).await?;
+            let all = self.ask(manage::QueueNames { vhosts }).await?;
+            let chosen = long_work(|| listing.choose(&all, write_name)).await?;
             (chosen.items.iter().map(|it| it.queue).collect(), chosen.counts)
         };
         let page = self.ask(manage::SomeQueues { queues, counted }).await?;
@@ -103,7 +104,13 @@ fn write_name(queue: &QueueName, out: &mut Fields) {
 
 /// A queue without a leader that answers is `down`. If the leader is only slow, the queue is `running`, and its last
 /// known counts are shown with `stale_since_ms`. Fields that are null are left out, since some tools cannot read them.
-pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out: &mut Fields) {
+pub(crate) fn write_queue(
+    queue: &QueueDetail,
+    live: &BTreeSet<String>,
+    names: NodeNames,
+    counted: bool,
+    out: &mut Fields,
+) {
     let QueueDetail { info, report, stats: reported, usage, stale_since_ms, is_late, .. } = queue;
     let members = || {
         let mut members: Vec<&String> = report.replicas.iter().map(|replica| &replica.name).collect();
@@ -123,10 +130,12 @@ pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted:
     out.add("internal_owner", || false);
     out.add_json("arguments", || amqp_table_json::to_json(&info.arguments));
     out.add("type", || QueueType::of(&info.arguments).name());
-    out.add_some("node", || report.leader.as_ref());
-    out.add_some("leader", || report.leader.as_ref());
-    out.add("members", members);
-    out.add("online", || members().into_iter().filter(|name| live.contains(*name)).collect::<Vec<_>>());
+    out.add_some("node", || report.leader.as_ref().map(|name| names.of(name)));
+    out.add_some("leader", || report.leader.as_ref().map(|name| names.of(name)));
+    out.add("members", || members().into_iter().map(|name| names.of(name)).collect::<Vec<_>>());
+    out.add("online", || {
+        members().into_iter().filter(|name| live.contains(*name)).map(|name| names.of(name)).collect::<Vec<_>>()
+    });
     out.add("state", || {
         let leads = report.leader.as_ref().is_some_and(|leader| live.contains(leader));
         let answers = !counted || *is_late || reported.is_some() && stale_since_ms.is_none();
@@ -236,7 +245,7 @@ pub(crate) fn rates_json<const N: usize>(stats: [(&str, Rate); N]) -> Json {
 }
 
 async fn queues(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
-    management.list_queues(caller.visible(), &query).await
+    management.list_queues(caller.visible(), caller.node_names(), &query).await
 }
 
 async fn queues_in(
@@ -245,7 +254,7 @@ async fn queues_in(
     Path(vhost): Path<String>,
     query: QueryParams,
 ) -> ApiResult {
-    management.list_queues(caller.sees(&vhost)?, &query).await
+    management.list_queues(caller.sees(&vhost)?, caller.node_names(), &query).await
 }
 
 async fn queue(
@@ -259,7 +268,7 @@ async fn queue(
     let found = found.first().ok_or_else(Refusal::missing)?;
     let mut json = whole(|out| {
         ["policy", "operator_policy"].into_iter().for_each(|name| out.add(name, || Json::Null));
-        write_queue(found, &live, true, out);
+        write_queue(found, &live, caller.node_names(), true, out);
         found.usage.iter().for_each(|usage| write_nulls(usage, out));
     });
     if let Some(reported) = &found.stats {
@@ -286,6 +295,9 @@ async fn queue(
     json["consumer_details"] = Json::Array(consumers);
     if let Some(paths) = paths {
         paths.add_to_queue(&mut json);
+        if caller.behaviour.counts_publishers_of_queues {
+            json["publishers"] = json!(json["publishers"].as_array().map(Vec::len));
+        }
     }
     one(json, &query)
 }

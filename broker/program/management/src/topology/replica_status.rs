@@ -37,7 +37,7 @@ async fn status(State(management): Shared, caller: Caller, Path((vhost, name)): 
             true => "follower",
         };
         let membership = if replica.voter { "voter" } else { "promotable" };
-        json!({ "Node Name": replica.name, "Raft State": state, "Membership": membership })
+        json!({ "Node Name": caller.node_names().of(&replica.name), "Raft State": state, "Membership": membership })
     });
     answer(rows.collect())
 }

@@ -73,7 +73,7 @@ async fn whoami(Caller { identity, .. }: Caller) -> ApiResult {
 /// The same counts as in the metrics `rabbitmq_auth_attempts_*`.
 async fn attempts(State(management): Shared, caller: Caller, Path(member): Path<String>) -> ApiResult {
     caller.need_monitor()?;
-    let report = management.ask(manage::Logins { member }).await?;
+    let report = management.ask(manage::Logins { member: management.member_named(&member).await? }).await?;
     let row = |protocol: &str, LoginCounts { accepted, refused }| {
         json!({
             "protocol": protocol, "auth_attempts": accepted + refused, "auth_attempts_failed": refused,
@@ -86,7 +86,7 @@ async fn attempts(State(management): Shared, caller: Caller, Path(member): Path<
 /// Empty, as in RabbitMQ by default: logins are not counted by address.
 async fn attempts_by_source(State(management): Shared, caller: Caller, Path(member): Path<String>) -> ApiResult {
     caller.need_monitor()?;
-    management.ask(manage::Logins { member }).await?;
+    management.member_named(&member).await?;
     answer(json!([]))
 }
 

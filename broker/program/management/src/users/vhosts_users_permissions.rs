@@ -14,7 +14,7 @@ use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{
     AccessReport, AdminAction, KnownMember, ManagementAction, NameSelector, PermissionRecord, VhostReport, VhostTotals,
 };
-use holdfast_machines::meta::{Limits, NewUser, StoredPassword};
+use holdfast_machines::meta::{Limits, NewUser, RabbitmqBehaviour, StoredPassword};
 use holdfast_server::monitoring::http_request_audit::AuditedRequest;
 use holdfast_server::security::passwords::{self, RABBITMQ_HASHES};
 use serde::Deserialize;
@@ -24,6 +24,7 @@ use crate::clients::connections::extend;
 use crate::request_guards::authentication::{Administrator, Caller, LoggedIn};
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::whole;
+use crate::responses::node_names::NodeNames;
 use crate::responses::pagination::{QueryParams, list, one};
 use crate::topology::queues::{stats_json, write_lengths};
 use crate::users::deletion_protection;
@@ -92,21 +93,22 @@ async fn vhosts(State(management): Shared, caller: Caller, query: QueryParams) -
     let totals = management.vhost_totals(caller.visible(), &query).await?;
     let totals: HashMap<&str, &VhostTotals> = totals.iter().map(|totals| (totals.vhost.as_str(), totals)).collect();
     let seen = all.iter().filter(|vhost| caller.is_monitor() || caller.may_enter(&vhost.name));
-    let state = cluster_state(&management.members().await?);
+    let state = cluster_state(&management.members().await?, caller.node_names());
     list(seen.map(|vhost| with_totals(vhost, totals.get(vhost.name.as_str()).copied(), &state)).collect(), &query)
 }
 
 async fn vhost(State(management): Shared, user: LoggedIn, Path(name): Path<String>, query: QueryParams) -> ApiResult {
-    let seen = user.in_vhost(&management, &name).await?.sees(&name)?;
+    let caller = user.in_vhost(&management, &name).await?;
+    let seen = caller.sees(&name)?;
     let totals = management.vhost_totals(seen, &query).await?;
     let vhost = management.vhost(&name).await?.ok_or_else(Refusal::missing)?;
-    let state = cluster_state(&management.members().await?);
+    let state = cluster_state(&management.members().await?, caller.node_names());
     one(with_totals(&vhost, totals.iter().find(|totals| totals.vhost == name), &state), &query)
 }
 
 /// Every virtual host runs on each member that does.
-fn cluster_state(members: &[KnownMember]) -> Json {
-    let state = |it: &KnownMember| (it.name.clone(), json!(if it.live { "running" } else { "nodedown" }));
+fn cluster_state(members: &[KnownMember], names: NodeNames) -> Json {
+    let state = |it: &KnownMember| (names.of(&it.name), json!(if it.live { "running" } else { "nodedown" }));
     Json::Object(members.iter().map(state).collect())
 }
 
@@ -185,10 +187,22 @@ pub(crate) fn user_json(user: &NewUser, limits: &[(String, Limits)]) -> Json {
     shown
 }
 
+/// [`user_json`] outside definitions. Clients such as EasyNetQ fail on an algorithm that RabbitMQ lacks. The hash keeps
+/// its own prefix, by which a `PUT` recognises it whatever the algorithm is called.
+fn listed_user(user: &NewUser, limits: &[(String, Limits)], behaviour: RabbitmqBehaviour) -> Json {
+    let mut shown = user_json(user, limits);
+    if behaviour.lists_only_rabbitmq_hashes
+        && RABBITMQ_HASHES.iter().all(|(_, name)| shown["hashing_algorithm"] != *name)
+    {
+        shown["hashing_algorithm"] = json!(RABBITMQ_HASHES[0].1);
+    }
+    shown
+}
+
 async fn users(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     caller.need_administrator()?;
     let AccessReport { users, user_limits, .. } = management.access().await?;
-    list(users.iter().map(|user| user_json(user, &user_limits)).collect(), &query)
+    list(users.iter().map(|user| listed_user(user, &user_limits, caller.behaviour)).collect(), &query)
 }
 
 async fn users_without_permissions(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
@@ -196,13 +210,14 @@ async fn users_without_permissions(State(management): Shared, caller: Caller, qu
     let AccessReport { users, permissions, user_limits, .. } = management.access().await?;
     let with: HashSet<&String> = permissions.iter().map(|permission| &permission.user).collect();
     let without = users.iter().filter(|user| !with.contains(&user.name));
-    list(without.map(|user| user_json(user, &user_limits)).collect(), &query)
+    list(without.map(|user| listed_user(user, &user_limits, caller.behaviour)).collect(), &query)
 }
 
-async fn user(State(management): Shared, _: Administrator, Path(name): Path<String>, query: QueryParams) -> ApiResult {
+async fn user(State(management): Shared, caller: LoggedIn, Path(name): Path<String>, query: QueryParams) -> ApiResult {
+    caller.need_administrator()?;
     let AccessReport { users, user_limits, .. } =
         management.access_of(NameSelector::Named(name), NameSelector::None).await?;
-    one(user_json(users.first().ok_or_else(Refusal::missing)?, &user_limits), &query)
+    one(listed_user(users.first().ok_or_else(Refusal::missing)?, &user_limits, caller.behaviour()), &query)
 }
 
 /// The body of `PUT /api/users/{name}`, or a user in definitions.

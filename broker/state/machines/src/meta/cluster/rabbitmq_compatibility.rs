@@ -12,6 +12,9 @@ use crate::meta::replies_and_changes::{Change, MetaReply};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+const HOLDFAST_REALM: &str = r#"Basic realm="Holdfast management""#;
+const RABBITMQ_REALM: &str = r#"Basic realm="RabbitMQ Management""#;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RabbitmqCompatibility {
     /// Holdfast's own behaviour, as it was before this setting existed.
@@ -48,6 +51,14 @@ pub struct RabbitmqBehaviour {
     pub timeouts_cancel_consumers: bool,
     /// Queue arguments whose invalid values are accepted, and have no effect.
     pub unchecked_arguments: &'static [&'static str],
+    /// The management API's header `WWW-Authenticate`. Nagios's checks log in only to RabbitMQ's realm.
+    pub http_challenge: &'static str,
+    /// What the management API puts before a member's name.
+    pub node_name_prefix: &'static str,
+    /// Outside definitions, the management API gives every password hash the name of one of RabbitMQ's algorithms.
+    pub lists_only_rabbitmq_hashes: bool,
+    /// In the management API, a queue's `publishers` is a number instead of a list.
+    pub counts_publishers_of_queues: bool,
 }
 
 impl RabbitmqCompatibility {
@@ -65,6 +76,10 @@ impl RabbitmqCompatibility {
             honours_delivery_time: self.pick(false, false, true),
             timeouts_cancel_consumers: self.pick(false, false, true),
             unchecked_arguments: self.pick(&[], &["x-consumer-timeout", "x-delivery-limit"], &["x-delivery-limit"]),
+            http_challenge: self.pick(HOLDFAST_REALM, RABBITMQ_REALM, RABBITMQ_REALM),
+            node_name_prefix: self.pick("", "rabbit@", "rabbit@"),
+            lists_only_rabbitmq_hashes: self.pick(false, true, true),
+            counts_publishers_of_queues: self.pick(false, false, true),
         }
     }
 
