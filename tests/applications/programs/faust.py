@@ -1,0 +1,26 @@
+# /// application
+# pip = ["faust-streaming==0.15.3", "aiokafka==0.13.0"]
+# run = 'python "$PROGRAM" worker --without-web --loglevel=info'
+# input = "kafka"
+# output = "kafka"
+# state_topics = ["shop-seen-changelog"]
+# ///
+"""Keeps a table in memory. Each start reads the changelog up to the record before its end offset."""
+
+import os
+
+import faust
+
+application = faust.App("shop", broker=f"kafka://{os.environ['KAFKA']}", topic_partitions=2)
+results = application.topic("results")
+seen = application.Table("seen", default=list)
+
+
+@application.agent(application.topic("orders", key_type=str))
+async def count(orders: faust.Stream) -> None:
+    async for key, order in orders.items():
+        seen[key] = sorted({*seen[key], order["n"]})
+        await results.send(key=key, value=order | {"seen": seen[key].index(order["n"]) + 1})
+
+
+application.main()
