@@ -1781,6 +1781,13 @@ spec:
                 - null
                 nullable: true
                 type: string
+              rabbitmqCompatibility:
+                enum:
+                - "3.13"
+                - "4.3"
+                - null
+                nullable: true
+                type: string
               replication:
                 nullable: true
                 properties:
@@ -5462,6 +5469,16 @@ spec:
                 enum:
                 - Image
                 - Platform
+                - null
+                nullable: true
+                type: string
+              rabbitmqCompatibility:
+                description: |-
+                  The RabbitMQ version that the cluster imitates: `"3.13"` or `"4.3"`, in quotes. It decides the reported version,
+                  delivery counts, retries and consumer timeouts. Default: none, or in a restored cluster that of its source.
+                enum:
+                - "3.13"
+                - "4.3"
                 - null
                 nullable: true
                 type: string

@@ -32,6 +32,7 @@ live:
 - placement.minDomains
 - placement.rebalanceAfterSeconds
 - placement.zones
+- rabbitmqCompatibility
 - replication.compression
 - replication.factor
 - replication.minInSyncReplicas

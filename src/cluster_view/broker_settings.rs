@@ -12,6 +12,7 @@ use super::validate::invalid;
 use crate::{
     api::v1alpha1::{
         AuditLevel, BROKER_CONTAINER, KafkaTopicsSpec, LimitsSpec, LogLevel, MessageQueueClusterSpec, PeerCompression,
+        RabbitmqCompatibility,
     },
     formats::quantity::quantity_bytes,
     pods::env_and_volumes::env_var,
@@ -23,6 +24,7 @@ const AUDIT_VARIABLE: &str = "HOLDFAST_AUDIT";
 const COMPRESSION_VARIABLE: &str = "HOLDFAST_PEER_COMPRESSION";
 pub const TOPICS_VARIABLE: &str = "HOLDFAST_KAFKA_TOPICS";
 const SLOW_MEMBERS_VARIABLE: &str = "HOLDFAST_AVOID_SLOW_MEMBERS";
+const COMPATIBILITY_VARIABLE: &str = "HOLDFAST_RABBITMQ_COMPATIBILITY";
 const PROXIES_VARIABLE: &str = "HOLDFAST_PROXY_PROTOCOL";
 /// The limits that a broker reads only at its start.
 const RESTART_LIMITS: [&str; 2] = ["journalSegmentMib", "workers"];
@@ -51,6 +53,8 @@ pub struct BrokerSettings {
     lets_slow_members_lead: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) kafka_topics: Option<KafkaTopicsSpec>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rabbitmq_compatibility: Option<RabbitmqCompatibility>,
 }
 
 impl BrokerSettings {
@@ -79,6 +83,7 @@ impl BrokerSettings {
             kafka_topics: spec.kafka_topics.filter(|it| *it != KafkaTopicsSpec::default()),
             queue_limit: given.queues,
             log_level: spec.log_level,
+            rabbitmq_compatibility: spec.rabbitmq_compatibility,
         }
     }
 
@@ -134,6 +139,7 @@ impl BrokerSettings {
             (COMPRESSION_VARIABLE, json!(self.compression)),
             (SLOW_MEMBERS_VARIABLE, json!(self.lets_slow_members_lead.then_some(false))),
             (TOPICS_VARIABLE, json!(self.kafka_topics)),
+            (COMPATIBILITY_VARIABLE, json!(self.rabbitmq_compatibility)),
         ];
         all.into_iter().filter_map(|(name, value)| match value {
             Value::Null => None,
@@ -167,8 +173,10 @@ pub fn check(spec: &MessageQueueClusterSpec) -> Vec<Blocker> {
         .avoid_slow_members
         .and_then(|_| check_variable(spec, "health.avoidSlowMembers", SLOW_MEMBERS_VARIABLE));
     let topics = spec.kafka_topics.and_then(|_| check_variable(spec, "kafkaTopics", TOPICS_VARIABLE));
+    let compatibility =
+        spec.rabbitmq_compatibility.and_then(|_| check_variable(spec, "rabbitmqCompatibility", COMPATIBILITY_VARIABLE));
     limits
-        .chain([log_level, topics, audit, compression, slow_members, check_proxies(spec)])
+        .chain([log_level, topics, compatibility, audit, compression, slow_members, check_proxies(spec)])
         .flatten()
         .map(invalid)
         .collect()

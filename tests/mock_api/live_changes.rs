@@ -19,8 +19,15 @@ fn work(world: &World) {
     for name in names(world, PODS) {
         let Some(mut health) = world.brokers.get(&name) else { continue };
         health.features.extend(
-            ["queueLimit", "audit", "kafkaTopics", "peerCompression", holdfast_admin::SLOW_MEMBERS_FEATURE]
-                .map(String::from),
+            [
+                "queueLimit",
+                "audit",
+                "kafkaTopics",
+                "peerCompression",
+                "rabbitmqCompatibility",
+                holdfast_admin::SLOW_MEMBERS_FEATURE,
+            ]
+            .map(String::from),
         );
         let (file, set) = (settings(world, &name), world.api.get(&format!("{SETS}{}", &name[..6])).expect("a set"));
         world.api.change(&format!("{PODS}{name}"), |pod| {
@@ -135,6 +142,37 @@ async fn live_fields_are_set_and_removed_without_a_restart_a_window_or_the_canar
         run(&world, 2).await;
         assert!(world.api.take_writes().iter().all(|write| write.ends_with("/status")));
     }
+}
+
+#[tokio::test]
+async fn ready_waits_until_the_brokers_imitate_the_rabbitmq_version() {
+    const POINTER: &str = "/environment/HOLDFAST_RABBITMQ_COMPATIBILITY";
+    let world = ready(json!({})).await;
+    let before = uids(&world);
+    let report = |value: Option<&str>| {
+        for name in names(&world, PODS) {
+            let mut health = world.brokers.get(&name).expect("a broker");
+            (health.machine_version, health.rabbitmq_compatibility) = (Some(13), value.map(String::from));
+            world.brokers.set(&name, health);
+        }
+    };
+    assert_eq!(settings(&world, "demo-2-0").pointer(POINTER), None);
+    world.set_spec("rabbitmqCompatibility", json!("4.3"));
+    for (reported, wanted) in [(None, "ApplyingSettings"), (Some("3.13"), "ApplyingSettings"), (Some("4.3"), READY)] {
+        report(reported);
+        run(&world, 3).await;
+        assert_eq!(reason(&world), wanted, "{reported:?}");
+    }
+    assert_eq!(settings(&world, "demo-2-0").pointer(POINTER), Some(&json!("4.3")));
+    world.set_spec("rabbitmqCompatibility", Value::Null);
+    run(&world, 3).await;
+    assert_eq!(settings(&world, "demo-2-0").pointer(POINTER), Some(&Value::Null));
+    assert_eq!((reason(&world).as_str(), restarted(&world, &before)), (READY, 0));
+
+    let old = World::new(json!({ "rabbitmqCompatibility": "3.13" }));
+    old.run(6).await;
+    assert_eq!(variable(&old, "HOLDFAST_RABBITMQ_COMPATIBILITY"), "3.13");
+    assert!(old.message(ConditionType::Stalled).starts_with("rabbitmqCompatibility has no effect"));
 }
 
 #[tokio::test]

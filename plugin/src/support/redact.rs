@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 const REDACTED: &str = "REDACTED";
 /// Variables that the operator and the chart set, and that hold no secret.
-const HARMLESS_VARIABLES: [&str; 14] = [
+const HARMLESS_VARIABLES: [&str; 15] = [
     "RUST_LOG",
     "HOLDFAST_LOG_FORMAT",
     "HOLDFAST_MANAGEMENT",
@@ -16,6 +16,7 @@ const HARMLESS_VARIABLES: [&str; 14] = [
     "HOLDFAST_KAFKA_TOPICS",
     "HOLDFAST_PEER_COMPRESSION",
     "HOLDFAST_AVOID_SLOW_MEMBERS",
+    "HOLDFAST_RABBITMQ_COMPATIBILITY",
     "LEASE_NAME",
     "BROKER_IMAGE",
     "CONTROLLER_NAME",

@@ -128,6 +128,11 @@ pub struct MessageQueueClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<LimitsSpec>,
 
+    /// The RabbitMQ version that the cluster imitates: `"3.13"` or `"4.3"`, in quotes. It decides the reported version,
+    /// delivery counts, retries and consumer timeouts. Default: none, or in a restored cluster that of its source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rabbitmq_compatibility: Option<super::RabbitmqCompatibility>,
+
     /// Defaults for new Kafka topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_topics: Option<super::KafkaTopicsSpec>,

@@ -76,6 +76,20 @@ pub(super) fn plan(cluster: &ValidatedCluster, observed: &ObservedCluster, leaf:
         message: format!("the new settings have yet to reach {pending}"),
     });
     let resizing = plan.resize.as_ref().map(|resize| resize.progress(cluster, observed));
-    plan.waits = plan.waits.or(applying).or(resizing);
+    plan.waits = plan.waits.or(applying).or(resizing).or_else(|| compatibility_pending(cluster, observed));
     plan
+}
+
+/// Brokers replicate `rabbitmqCompatibility` after they have read it. A standby's have no metadata to replicate it in.
+fn compatibility_pending(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<Blocker> {
+    let wanted = cluster.template.settings.rabbitmq_compatibility?.name();
+    let mut brokers = observed.health().map(|(_, broker)| broker).filter(|broker| {
+        broker.machine_version.is_some() && broker.features.iter().any(|it| it == "rabbitmqCompatibility")
+    });
+    let behind = brokers.find(|broker| broker.rabbitmq_compatibility.as_deref() != Some(wanted))?;
+    let message = format!(
+        "rabbitmqCompatibility {wanted} is not yet in effect on {}: it needs quorum, and a finished upgrade",
+        behind.name
+    );
+    Some(Blocker { reason: Reason::ApplyingSettings, message })
 }
