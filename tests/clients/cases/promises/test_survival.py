@@ -123,6 +123,20 @@ class Failover(NewCluster):
         cls.go_on_with(standby)
 
 
+@pytest.mark.slow
+class ClusterSettings(unittest.TestCase):
+    """They belong to no virtual host, so they are no row of the table."""
+
+    def test_a_promoted_standby_keeps_rabbitmq_compatibility_unless_it_has_its_own(self) -> None:
+        for options, wanted in ([], "4.3"), (["--rabbitmq-compatibility=3.13"], "3.13"):
+            archive = str(Path(self.enterContext(tempfile.TemporaryDirectory())) / "archive")
+            with brokers.new_holdfast("original", 1, ["--archive", archive, "--rabbitmq-compatibility=4.3"]) as original:
+                command("archive", "backup", "last", to=original.described)
+            with servers.holdfast(brokers.RUN.program, 1, ["--standby-of", archive, *options]) as standby:
+                command("standby", "promote", "--failover", *brokers.printed_options("promote", standby.log))
+                self.assertEqual(brokers.Holdfast.of("copy", standby).api("GET", "overview")["rabbitmq_compatibility"], wanted)
+
+
 @column(ALL)
 class RestoreVhost(FromBackup):
     def cell(self, state: type[State]) -> None:
