@@ -686,6 +686,12 @@ spec:
                         required:
                         - name
                         type: object
+                      offsetGap:
+                        format: int64
+                        maximum: 1000000000000000.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
                       storageClassName:
                         maxLength: 253
                         minLength: 1
@@ -1977,6 +1983,12 @@ spec:
                     required:
                     - secretName
                     type: object
+                  offsetGap:
+                    format: int64
+                    maximum: 1000000000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   promote:
                     default: Never
                     enum:
@@ -3878,6 +3890,15 @@ spec:
                         required:
                         - name
                         type: object
+                      offsetGap:
+                        description: |-
+                          How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                          external checkpoints must then be reset. Default: offsets jump, so that none is used twice.
+                        format: int64
+                        maximum: 1000000000000000.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
                       storageClassName:
                         description: |-
                           The storage class for volumes made from the snapshots. Default: the cluster's `storage.storageClassName`, or
@@ -5771,6 +5792,16 @@ spec:
                     required:
                     - secretName
                     type: object
+                  offsetGap:
+                    description: |-
+                      How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                      external checkpoints must then be reset. Only a failover uses it. Default: offsets jump, so that
+                      none is used twice.
+                    format: int64
+                    maximum: 1000000000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   promote:
                     default: Never
                     description: |-
@@ -9461,6 +9492,12 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              offsetGap:
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               queue:
                 nullable: true
                 properties:
@@ -10227,6 +10264,16 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              offsetGap:
+                description: |-
+                  How many offsets each restored stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                  external checkpoints must then be reset. It has no effect on queues or `lostMessages`. Default: all offsets
+                  that its name may have used.
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               queue:
                 description: The queue to restore.
                 nullable: true
@@ -10812,6 +10859,12 @@ spec:
                 required:
                 - name
                 type: object
+              offsetGap:
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
             required:
             - cluster
             type: object
@@ -10975,6 +11028,16 @@ spec:
                 required:
                 - name
                 type: object
+              offsetGap:
+                description: |-
+                  How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                  external checkpoints must then be reset. Set it no later than `approve`. Default: offsets jump, so
+                  that none is used twice.
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
             required:
             - cluster
             type: object

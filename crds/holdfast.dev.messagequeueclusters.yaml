@@ -638,6 +638,12 @@ spec:
                         required:
                         - name
                         type: object
+                      offsetGap:
+                        format: int64
+                        maximum: 1000000000000000.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
                       storageClassName:
                         maxLength: 253
                         minLength: 1
@@ -1929,6 +1935,12 @@ spec:
                     required:
                     - secretName
                     type: object
+                  offsetGap:
+                    format: int64
+                    maximum: 1000000000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   promote:
                     default: Never
                     enum:
@@ -3830,6 +3842,15 @@ spec:
                         required:
                         - name
                         type: object
+                      offsetGap:
+                        description: |-
+                          How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                          external checkpoints must then be reset. Default: offsets jump, so that none is used twice.
+                        format: int64
+                        maximum: 1000000000000000.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
                       storageClassName:
                         description: |-
                           The storage class for volumes made from the snapshots. Default: the cluster's `storage.storageClassName`, or
@@ -5723,6 +5744,16 @@ spec:
                     required:
                     - secretName
                     type: object
+                  offsetGap:
+                    description: |-
+                      How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                      external checkpoints must then be reset. Only a failover uses it. Default: offsets jump, so that
+                      none is used twice.
+                    format: int64
+                    maximum: 1000000000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   promote:
                     default: Never
                     description: |-

@@ -58,6 +58,12 @@ spec:
                 required:
                 - name
                 type: object
+              offsetGap:
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
             required:
             - cluster
             type: object
@@ -221,6 +227,16 @@ spec:
                 required:
                 - name
                 type: object
+              offsetGap:
+                description: |-
+                  How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                  external checkpoints must then be reset. Set it no later than `approve`. Default: offsets jump, so
+                  that none is used twice.
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
             required:
             - cluster
             type: object

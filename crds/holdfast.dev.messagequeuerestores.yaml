@@ -264,6 +264,12 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              offsetGap:
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               queue:
                 nullable: true
                 properties:
@@ -1030,6 +1036,16 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              offsetGap:
+                description: |-
+                  How many offsets each restored stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                  external checkpoints must then be reset. It has no effect on queues or `lostMessages`. Default: all offsets
+                  that its name may have used.
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               queue:
                 description: The queue to restore.
                 nullable: true

@@ -17,10 +17,10 @@ pub use holdfast_admin::{
     ADMIN_PORT, Alarm, ApplySourceRequest, ApprovalNeeded, ArchiveBackup, ArchiveBackupRequest, ArchiveGap,
     ArchivePoint, ArchiveState, ArchiveStatus, Barrier, BarrierRequest, BarrierTotals, Bootstrap, Credentials,
     ExpectedMember, Failover, HandOver, HandOverStage, Health, KnownMember, MemberState, MissingRaftGroup, Move,
-    MoveState, NamedQueues, PlannedCluster, PlannedPosition, PlannedQueue, PlannedRaftGroup, Promotion, Queue,
-    RaftGroupCounts, RaftGroupInfo, RawInventory, Rebalance, RecoveryPlan, Replica, RestoreProgress, RestoreState,
-    SourceOrder, SourceProblem, SourceProgress, SourceStage, SpaceShortage, StopImpact, Superseded, Until, ZoneFault,
-    begun_under,
+    MoveState, NamedQueues, OffsetGap, PlannedCluster, PlannedPosition, PlannedQueue, PlannedRaftGroup, Promotion,
+    Queue, RaftGroupCounts, RaftGroupInfo, RawInventory, Rebalance, RecoveryPlan, Replica, RestoreProgress,
+    RestoreState, SourceOrder, SourceProblem, SourceProgress, SourceStage, SpaceShortage, StopImpact, Superseded,
+    Until, ZoneFault, begun_under,
 };
 use holdfast_admin::{
     AdminClient, CallError, Drain, Encoded, ExpectedMembers, Freeze, HandOverRequest, HoldRenewal, Password,
@@ -68,6 +68,11 @@ impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} at {}", self.member, self.address)
     }
+}
+
+/// The `offsetGap` of a spec, whose schema has the same range.
+pub fn offset_gap(size: Option<i64>) -> Option<OffsetGap> {
+    u64::try_from(size?).ok()?.try_into().ok()
 }
 
 /// A number of replicas as the admin API takes it. The schema of the spec allows only small ones.

@@ -44,6 +44,7 @@ live:
 - rollout.smallQueueWaitSeconds
 - shovels.resumeAfterRestore
 - standby.allowPartial
+- standby.offsetGap
 - standby.promote
 - storage.autoGrow.*
 - storage.deletionPolicy

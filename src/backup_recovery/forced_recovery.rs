@@ -13,7 +13,8 @@ use futures::future::{join_all, try_join_all};
 
 use crate::{
     broker_admin::{
-        AdminError, Endpoint, QuorumLoss, RawInventory, RecoveryPart, RecoveryPlan, RecoveryStep, begun_under,
+        AdminError, Endpoint, OffsetGap, QuorumLoss, RawInventory, RecoveryPart, RecoveryPlan, RecoveryStep,
+        begun_under,
     },
     reconciler::Context,
 };
@@ -116,12 +117,13 @@ pub async fn prepare(
     ctx: &Context,
     endpoints: &[&Endpoint],
     planned: PlannedRecovery,
+    offset_gap: Option<OffsetGap>,
 ) -> Result<PreparedRecovery, NotPrepared> {
     let PlannedRecovery { plan, found } = planned;
     // The nonce of an interrupted recovery, if a member has applied its part.
     let begun = found.iter().find_map(|inventory| begun_under(&plan.plan_hash, inventory));
     let nonce = begun.unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
-    let part = RecoveryPart::new(&plan.plan_hash, nonce, &found)?;
+    let part = RecoveryPart::new(&plan.plan_hash, nonce, &found, offset_gap)?;
     drop(found);
     let parts = endpoints.iter().map(|endpoint| async {
         match ctx.brokers.recovery_part(endpoint, RecoveryStep::Prepare, &part).await {

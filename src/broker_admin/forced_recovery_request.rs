@@ -1,7 +1,7 @@
 //! The types for the admin API request that tells one member to prepare or apply the plan for a forced recovery after
 //! quorum loss.
 
-use holdfast_admin::{Encoded, PartRequest, RawInventory};
+use holdfast_admin::{Encoded, OffsetGap, PartRequest, RawInventory};
 
 /// The request to prepare and then apply a recovery. It contains all inventories, so it is serialized only once.
 #[derive(Clone, Debug)]
@@ -13,12 +13,17 @@ pub struct RecoveryPart {
 
 impl RecoveryPart {
     /// `nonce` distinguishes this recovery from others.
-    pub fn new(plan_hash: &str, nonce: u64, found: &[RawInventory]) -> Result<Self, serde_json::Error> {
+    pub fn new(
+        plan_hash: &str,
+        nonce: u64,
+        found: &[RawInventory],
+        offset_gap: Option<OffsetGap>,
+    ) -> Result<Self, serde_json::Error> {
         let body = Encoded::json(&PartRequest {
             plan_hash: plan_hash.to_owned(),
             nonce: format!("{nonce:016x}"),
             found,
-            offset_gap: None,
+            offset_gap,
         })?;
         Ok(Self { plan_hash: plan_hash.to_owned(), disks: found.len(), body })
     }
@@ -48,7 +53,7 @@ mod tests {
         let found = said.map(|text| RawValue::from_string(text.to_owned()).expect("JSON"));
         assert_eq!(found.each_ref().map(|one| begun_under("abc", one)), [None, Some(u64::MAX - 1)]);
         assert_eq!(begun_under("another", &found[1]), None);
-        let part = RecoveryPart::new("abc", 10, &found).expect("a body");
+        let part = RecoveryPart::new("abc", 10, &found, None).expect("a body");
         let body: Value = serde_json::from_slice(&part.body.0).expect("JSON");
         let found = said.map(|text| serde_json::from_str::<Value>(text).expect("JSON"));
         assert_eq!(body, json!({ "planHash": "abc", "nonce": "000000000000000a", "found": found }));

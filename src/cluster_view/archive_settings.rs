@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::{observe::ObservedCluster, validate::invalid};
 use crate::{
     api::v1alpha1::{ArchiveRecovery, ArchiveSpec, EarlierArchive, MessageQueueCluster, Names, Promote},
-    broker_admin::{Health, Until},
+    broker_admin::{Health, OffsetGap, Until},
     formats::{digest::hex_digest, quantity::quantity_bytes},
     pods::{
         archive_mounts::{Access, MountedArchive, is_google_or_azure, is_same, location},
@@ -68,6 +68,8 @@ pub enum BootstrapMode {
 
 #[derive(Clone, Debug, Default)]
 pub struct Archives {
+    /// That of `standby` or `bootstrap.recovery`, until the cluster is bootstrapped.
+    pub offset_gap: Option<OffsetGap>,
     pub bootstrap_mode: BootstrapMode,
     pub source: Option<Source>,
     /// Is the cluster a standby, or was it one?
@@ -126,6 +128,12 @@ pub fn add_section(pod: &mut PodParts, archive: &MountedArchive, variable: &str,
 }
 
 impl Archives {
+    /// A switchover changes no offset, so a standby may have the field in case of a failover.
+    pub fn requested_offset_gap(&self) -> Option<OffsetGap> {
+        let is_switchover = matches!(self.bootstrap_mode, BootstrapMode::Standby { promote: Promote::Switchover, .. });
+        self.offset_gap.filter(|_| !is_switchover)
+    }
+
     /// The second value says whether the pods must stay as they are.
     pub fn of(
         mqc: &MessageQueueCluster,
@@ -155,6 +163,12 @@ impl Archives {
             }),
             (None, None) => BootstrapMode::Other,
         };
+        let offset_gap = match &mqc.spec.standby {
+            _ if is_bootstrapped => None,
+            Some(standby) => standby.offset_gap,
+            None => mqc.spec.bootstrap.as_ref().and_then(|it| it.recovery.as_ref()?.offset_gap),
+        };
+        let offset_gap = crate::broker_admin::offset_gap(offset_gap);
         problems.extend(mqc.outdated_manifest().filter(|_| !is_bootstrapped).map(invalid));
         let (own, source) = (mqc.own_archive(), source_archive(mqc, observed));
         if let (false, Some((field, source)), Some(own)) = (is_bootstrapped, &source, &own)
@@ -185,7 +199,8 @@ impl Archives {
         let source = source.zip(member).map(|((_, mounted), member)| Source { mounted, member });
         let waiting = observed.members.iter().filter(|(_, member)| !member.has_dropped_data());
         let demoted = waiting.filter_map(|(n, member)| Some((*n, member.demoted_cluster()?.to_owned()))).collect();
-        (Self { bootstrap_mode, source, was_standby, earlier: mqc.earlier_archives().to_vec(), demoted }, frozen)
+        let earlier = mqc.earlier_archives().to_vec();
+        (Self { offset_gap, bootstrap_mode, source, was_standby, earlier, demoted }, frozen)
     }
 
     /// The source that the member's next pod gets.

@@ -22,6 +22,8 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
     let (template, beginning) = (&cluster.template, &cluster.archives.bootstrap_mode);
     let source = cluster.archives.source.iter().map(|it| &it.mounted.store);
     let stores: Vec<&ArchiveStore> = template.archive.iter().map(|it| &it.mounted.store).chain(source).collect();
+    let is_standby = matches!(beginning, BootstrapMode::Standby { .. });
+    let has_offset_gap = cluster.archives.offset_gap.is_some();
     // Whether the field is set, its name, and the feature that a broker lists in its health if it knows the field.
     let fields = [
         (template.certificate_login.is_some(), "listeners.certificateLogin", "certificateLogin"),
@@ -57,8 +59,10 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
             archive_settings::CLOUDS_FEATURE,
         ),
         (stores.iter().any(|it| it.proxy.is_some()), "store.proxy", archive_settings::ADDRESSING_FEATURE),
-        (matches!(beginning, BootstrapMode::Standby { .. }), "standby", archive_settings::FEATURE),
+        (is_standby, "standby", archive_settings::FEATURE),
         (matches!(beginning, BootstrapMode::Restore { .. }), "bootstrap.recovery", archive_settings::FEATURE),
+        (is_standby && has_offset_gap, "standby.offsetGap", holdfast_admin::OFFSET_GAP_FEATURE),
+        (!is_standby && has_offset_gap, "bootstrap.recovery.offsetGap", holdfast_admin::OFFSET_GAP_FEATURE),
         (template.shovels.is_some() || cluster.resumes_links, "shovels", validate_shovel_settings::FEATURE),
     ];
     let image = &template.image;

@@ -82,6 +82,16 @@ async fn a_recovery_is_applied_once_its_plan_is_approved() {
     assert!(status.ended_at.is_some());
 }
 
+#[tokio::test]
+async fn the_members_get_the_chosen_offset_gap() {
+    let world = halved(plan(None)).await;
+    ask(&world);
+    world.api.change(RECOVERY, |object| object["spec"]["offsetGap"] = json!(0));
+    approve(&world, "abc");
+    passes(&world, 4).await;
+    assert_eq!((applied(&world), world.brokers.offset_gap()), (1, Some(0)));
+}
+
 /// Regression: the recovery stayed in its phase for ever, and was looked at every second.
 #[tokio::test]
 async fn a_recovery_fails_if_its_cluster_is_deleted() {

@@ -39,7 +39,12 @@ async fn run(world: &World, passes: usize) {
         world.run(1).await;
         for pod in scale_down::names(world, PODS) {
             let image = &world.api.get(&format!("{PODS}{pod}")).expect("listed")["spec"]["containers"][0]["image"];
-            let features = Vec::from_iter((image != "old").then(|| "archive".to_owned()));
+            let known = match image.as_str().unwrap_or_default() {
+                "old" => &[][..],
+                "without-gaps" => &["archive"],
+                _ => &["archive", "offsetGap"],
+            };
+            let features: Vec<String> = known.iter().map(|it| (*it).to_owned()).collect();
             world
                 .brokers
                 .get(&pod)

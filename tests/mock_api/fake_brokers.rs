@@ -48,6 +48,8 @@ struct FakeState {
     frozen_until: BTreeMap<String, Instant>,
     /// The plan and the nonce of the forced recovery that a member has applied.
     recovered: BTreeMap<String, (String, u64)>,
+    /// The `offsetGap` of the last restore, promotion or forced recovery.
+    offset_gap: Option<u64>,
     /// Members that were asked to leave and still hold replicas.
     leaving: BTreeSet<String>,
     shortages: Vec<SpaceShortage>,

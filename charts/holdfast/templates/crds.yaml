@@ -646,6 +646,12 @@ spec:
                         required:
                         - name
                         type: object
+                      offsetGap:
+                        format: int64
+                        maximum: 1000000000000000.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
                       storageClassName:
                         maxLength: 253
                         minLength: 1
@@ -1937,6 +1943,12 @@ spec:
                     required:
                     - secretName
                     type: object
+                  offsetGap:
+                    format: int64
+                    maximum: 1000000000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   promote:
                     default: Never
                     enum:
@@ -3838,6 +3850,15 @@ spec:
                         required:
                         - name
                         type: object
+                      offsetGap:
+                        description: |-
+                          How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                          external checkpoints must then be reset. Default: offsets jump, so that none is used twice.
+                        format: int64
+                        maximum: 1000000000000000.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
                       storageClassName:
                         description: |-
                           The storage class for volumes made from the snapshots. Default: the cluster's `storage.storageClassName`, or
@@ -5731,6 +5752,16 @@ spec:
                     required:
                     - secretName
                     type: object
+                  offsetGap:
+                    description: |-
+                      How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                      external checkpoints must then be reset. Only a failover uses it. Default: offsets jump, so that
+                      none is used twice.
+                    format: int64
+                    maximum: 1000000000000000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   promote:
                     default: Never
                     description: |-
@@ -9424,6 +9455,12 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              offsetGap:
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               queue:
                 nullable: true
                 properties:
@@ -10190,6 +10227,16 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              offsetGap:
+                description: |-
+                  How many offsets each restored stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                  external checkpoints must then be reset. It has no effect on queues or `lostMessages`. Default: all offsets
+                  that its name may have used.
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               queue:
                 description: The queue to restore.
                 nullable: true
@@ -10776,6 +10823,12 @@ spec:
                 required:
                 - name
                 type: object
+              offsetGap:
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
             required:
             - cluster
             type: object
@@ -10939,6 +10992,16 @@ spec:
                 required:
                 - name
                 type: object
+              offsetGap:
+                description: |-
+                  How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+                  external checkpoints must then be reset. Set it no later than `approve`. Default: offsets jump, so
+                  that none is used twice.
+                format: int64
+                maximum: 1000000000000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
             required:
             - cluster
             type: object

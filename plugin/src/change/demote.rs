@@ -93,6 +93,7 @@ pub(super) fn fields(
         StandbySpec { store: archive.store.clone(), encryption: archive.encryption.clone(), ..Default::default() };
     let mut standby = before.filter(is_known).cloned().unwrap_or(copied);
     (standby.store.url, standby.promote, standby.allow_partial) = (archive.store.url, Promote::Never, false);
+    standby.offset_gap = None;
     standby.encryption.iter_mut().for_each(|it| it.active_key = None);
     let mut fields = json!({ "demote": { "fencingRecord": record }, "standby": standby });
     if accept_loss {

@@ -3,13 +3,15 @@
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{ArgGroup, Args};
 use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster, Promote, Reason};
+use holdfast::broker_admin;
+use holdfast_admin::OffsetGap;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{ChangeOptions, apply_or_print_manifest::Writer, condition_text, wait::Stage};
 use crate::{
     kube_client::{Connection, object_name},
-    output::{Exit, Output, confirm, note},
+    output::{Exit, Output, confirm, note, warn},
     promotion_check,
 };
 
@@ -34,6 +36,10 @@ pub struct Arguments {
     /// Accept a failover with queues behind
     #[arg(long, conflicts_with = "switchover")]
     allow_partial: bool,
+    /// Skip exactly this many offsets in each stream and topic; 0 leaves no gap. Running readers and external checkpoints
+    /// must then be reset. Default: skip all offsets that may have been used
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["switchover", "check"])]
+    offset_gap: Option<OffsetGap>,
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
@@ -68,6 +74,9 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         Some(fields) => {
             writer.warn_of_git_ops(&cluster, &["spec", "standby", "promote"]);
             note(&consequences(how, &cluster));
+            let in_spec = broker_admin::offset_gap(cluster.spec.standby.as_ref().and_then(|it| it.offset_gap));
+            let gap = arguments.offset_gap.or(in_spec).filter(|_| how != Promote::Switchover);
+            gap.into_iter().for_each(|gap| warn(&gap.warning()));
             if !arguments.yes && !writer.is_dry() {
                 let place = format!("namespace '{}' of {}", connection.namespace, connection.server);
                 confirm(&format!("Make '{name}' in the {place} the primary, for good?"), "--yes").await?;
@@ -95,10 +104,15 @@ pub(super) fn ensure_accepts_changes(cluster: &MessageQueueCluster) -> Result<()
 
 /// What has to be set. None if it is set already, or the standby is promoted.
 pub(super) fn fields(arguments: &Arguments, cluster: &MessageQueueCluster) -> Result<Option<Value>> {
-    fields_for(arguments.mode(), arguments.allow_partial, cluster)
+    fields_for(arguments.mode(), arguments.allow_partial, arguments.offset_gap, cluster)
 }
 
-pub(super) fn fields_for(how: Promote, allow_partial: bool, cluster: &MessageQueueCluster) -> Result<Option<Value>> {
+pub(super) fn fields_for(
+    how: Promote,
+    allow_partial: bool,
+    offset_gap: Option<OffsetGap>,
+    cluster: &MessageQueueCluster,
+) -> Result<Option<Value>> {
     if is_promoted(cluster) {
         return Ok(None);
     }
@@ -109,7 +123,8 @@ pub(super) fn fields_for(how: Promote, allow_partial: bool, cluster: &MessageQue
     if let Some(why) = cluster.outdated_manifest() {
         bail!(why);
     }
-    if standby.promote == how && (standby.allow_partial || !allow_partial) {
+    let has_gap = offset_gap.is_none() || offset_gap == broker_admin::offset_gap(standby.offset_gap);
+    if standby.promote == how && (standby.allow_partial || !allow_partial) && has_gap {
         return Ok(None);
     }
     ensure!(
@@ -121,6 +136,9 @@ pub(super) fn fields_for(how: Promote, allow_partial: bool, cluster: &MessageQue
     let mut fields = json!({ "standby": { "promote": how } });
     if allow_partial {
         fields["standby"]["allowPartial"] = true.into();
+    }
+    if let Some(gap) = offset_gap {
+        fields["standby"]["offsetGap"] = json!(gap);
     }
     Ok(Some(fields))
 }

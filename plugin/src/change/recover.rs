@@ -11,16 +11,17 @@ use holdfast::{
     },
     formats::pluralize::counted,
 };
+use holdfast_admin::OffsetGap;
 use jiff::Timestamp;
 use kube::{
     ResourceExt,
     api::{DeleteParams, ListParams},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     ChangeOptions,
-    apply_or_print_manifest::{Manifest, Writer, timestamped_name},
+    apply_or_print_manifest::{Manifest, Writer, pruned, timestamped_name},
     condition_text,
     wait::{Outcome, Stage},
 };
@@ -40,6 +41,10 @@ pub struct Arguments {
     /// Approve the plan without a prompt if it has this hash
     #[arg(long, value_name = "HASH")]
     approve: Option<String>,
+    /// Skip exactly this many offsets in each stream and topic; 0 leaves no gap. Running readers and external checkpoints
+    /// must then be reset. Default: skip all offsets that may have been used
+    #[arg(long, value_name = "NUMBER")]
+    offset_gap: Option<OffsetGap>,
     #[command(flatten)]
     manner: ChangeOptions,
 }
@@ -81,6 +86,10 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     }
     let plan = described(forecast, &recovery.name_any(), &connection.namespace);
     let is_approved = recovery.spec.approve.as_ref() == Some(hash) || status.phase != RecoveryPhase::WaitingForApproval;
+    let in_spec = holdfast::broker_admin::offset_gap(recovery.spec.offset_gap);
+    let gap = arguments.offset_gap.or(in_spec);
+    ensure!(!is_approved || gap == in_spec, "the recovery is approved already, so its offset gap cannot change");
+    gap.into_iter().for_each(|gap| warn(&gap.warning()));
     let must_ask = !is_approved && arguments.approve.is_none() && !writer.is_dry();
     if must_ask && (!stdin().is_terminal() || output != Output::Text) {
         let message = format!("{plan}\nNothing is changed yet. To go on, add --approve {hash}");
@@ -94,7 +103,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     }
     let written = match is_approved && !writer.is_dry() {
         true => Some(recovery.clone()),
-        false => writer.set(recovery, json!({ "approve": hash })).await?,
+        false => writer.set(recovery, pruned(json!({ "approve": hash, "offsetGap": gap }), &Value::Null)).await?,
     };
     writer.wait_and_report(written, |recovery| recovering(hash, recovery)).await
 }

@@ -7,6 +7,7 @@ use holdfast::api::v1alpha1::{
     BackupPhase, ConditionType, MessageQueueBackup, MessageQueueCluster, MessageQueueClusterSpec, MessageQueueRestore,
     QueueLoss, Reason, RestorePhase,
 };
+use holdfast_admin::OffsetGap;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -87,6 +88,10 @@ pub struct Arguments {
     /// Accept a point with queues behind, or one more than 5 s before --time
     #[arg(long, conflicts_with = "backup")]
     allow_partial: bool,
+    /// Skip exactly this many offsets in each stream and topic; 0 leaves no gap. Running readers and external checkpoints
+    /// must then be reset. Default: skip all offsets that may have been used
+    #[arg(long, value_name = "NUMBER", conflicts_with = "after_failover")]
+    offset_gap: Option<OffsetGap>,
     /// The name of the MessageQueueRestore. Default: one with the time
     #[arg(long, value_parser = object_name)]
     name: Option<String>,
@@ -120,6 +125,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     if let Some(verification) = backup.as_ref().and_then(|backup| backup.status.as_ref()?.failed_verification()) {
         warn(&format!("that backup is complete, but {}", verification.describe_failure()));
     }
+    arguments.offset_gap.into_iter().for_each(|gap| warn(&gap.warning()));
     let Some(new_name) = &arguments.new_cluster else {
         let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
         warn_of_class(&arguments, backup.as_ref(), &cluster);
@@ -172,6 +178,7 @@ impl Arguments {
             "archive": self.backup_object().is_none().then_some(archive),
             "storageClassName": self.storage_class,
             "scratchSize": self.scratch_size,
+            "offsetGap": self.offset_gap.filter(|_| self.new_cluster.is_some()),
         })
     }
 }
@@ -212,6 +219,7 @@ pub(super) fn in_place(arguments: &Arguments, cluster: &MessageQueueCluster, now
     let Arguments { queue, topic, vhost, new_name, new_vhost, .. } = arguments;
     let mut spec =
         json!({ "cluster": { "name": name }, "from": arguments.source(), "deadlineSeconds": arguments.deadline });
+    spec["offsetGap"] = json!(arguments.offset_gap);
     match (new_name, queue) {
         (None, _) => {
             let [list, skip] = [arguments.list_only, arguments.skip_missing].map(|flag| flag.then_some(true));

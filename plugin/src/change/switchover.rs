@@ -42,7 +42,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         note(&format!("'{}' is already promoted.", standby.name_any()));
         return there.wait_and_report(Some(standby).filter(|_| !here.is_dry()), serves).await;
     }
-    let promotion = promote::fields_for(Promote::Switchover, false, &standby)?;
+    let promotion = promote::fields_for(Promote::Switchover, false, None, &standby)?;
     let hand_over = hand_over::fields(true, &primary)?;
     there.warn_of_git_ops(&standby, &["spec", "standby", "promote"]);
     here.warn_of_git_ops(&primary, &["spec", "archive", "handOver"]);

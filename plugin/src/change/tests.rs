@@ -85,6 +85,9 @@ fn arguments_that_contradict_each_other_or_say_too_little_are_refused() {
         "switchover orders",
         "promote --failover --switchover",
         "promote --switchover --allow-partial",
+        "promote --switchover --offset-gap 0",
+        "promote --failover --offset-gap 1000000000000001",
+        "restore --after-failover --offset-gap 0",
         "restore --queue q --new-name r",
         "restore --latest --queue q",
         "restore --latest --topic t",
@@ -195,6 +198,10 @@ fn a_restore_names_its_source_and_its_target() {
             json!({ "from": { "archive": {} }, "vhost": { "name": "/", "newName": "monday" }, "deadlineSeconds": 60 }),
         ),
         (
+            "--latest --topic t --new-name t --offset-gap 0",
+            json!({ "from": { "archive": {} }, "topic": { "name": "t", "newName": "t" }, "offsetGap": 0 }),
+        ),
+        (
             "--time 2026-12-24T10:41:07+01:00 --allow-partial --queue q --vhost v --new-vhost w --new-name r --scratch-size 1Gi",
             json!({
                 "from": { "archive": { "time": "2026-12-24T09:41:07Z", "allowPartial": true }, "scratchSize": "1Gi" },
@@ -291,6 +298,7 @@ fn only_a_standby_that_would_act_on_it_is_promoted() {
             armed(),
             Some(json!({ "promote": "Failover", "allowPartial": true })),
         ),
+        ("--failover --offset-gap 0", "Failover", armed(), Some(json!({ "promote": "Failover", "offsetGap": 0 }))),
         ("--switchover", "Switchover", armed(), None),
         ("--failover", "Never", json!({ "standby": { "promotedAt": "t" } }), None),
     ];

@@ -176,6 +176,12 @@ pub struct StandbySpec {
     /// Accept a failover with queues behind.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_partial: bool,
+    /// How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+    /// external checkpoints must then be reset. Only a failover uses it. Default: offsets jump, so that
+    /// none is used twice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 1_000_000_000_000_000_i64))]
+    pub offset_gap: Option<i64>,
 }
 
 /// How a standby becomes the primary.

@@ -38,6 +38,11 @@ pub struct RecoverySource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
+    /// How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+    /// external checkpoints must then be reset. Default: offsets jump, so that none is used twice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 1_000_000_000_000_000_i64))]
+    pub offset_gap: Option<i64>,
 }
 
 /// A `MessageQueueBackup` in the same namespace.

@@ -43,6 +43,13 @@ pub struct MessageQueueRecoverySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub approve: Option<String>,
+
+    /// How many offsets each stream and topic skips before its next record; 0 leaves no gap. Running readers and
+    /// external checkpoints must then be reset. Set it no later than `approve`. Default: offsets jump, so
+    /// that none is used twice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 1_000_000_000_000_000_i64))]
+    pub offset_gap: Option<i64>,
 }
 
 /// The phase of a recovery.

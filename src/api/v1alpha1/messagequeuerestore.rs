@@ -69,6 +69,13 @@ pub struct MessageQueueRestoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_messages: Option<LostMessages>,
 
+    /// How many offsets each restored stream and topic skips before its next record; 0 leaves no gap. Running readers and
+    /// external checkpoints must then be reset. It has no effect on queues or `lostMessages`. Default: all offsets
+    /// that its name may have used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 1_000_000_000_000_000_i64))]
+    pub offset_gap: Option<i64>,
+
     /// Timeout of the restore, in seconds. Partial data is then removed, but appended `lostMessages` stay.
     #[serde(default = "deadline_seconds")]
     #[schemars(range(min = 10, max = 86400))]

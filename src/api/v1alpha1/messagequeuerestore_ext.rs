@@ -69,6 +69,7 @@ impl RestoreSource {
             volume_snapshots: self.volume_snapshots.clone(),
             storage_class_name: self.storage_class_name.clone(),
             archive: None,
+            offset_gap: None,
         }
     }
 }

@@ -69,7 +69,7 @@ async fn prepared(
     if let Some(name) = unaccounted {
         return Err(NotPrepared::UnaccountedDisk { member: name.clone() });
     }
-    forced_recovery::prepare(ctx, endpoints, planned).await
+    forced_recovery::prepare(ctx, endpoints, planned, None).await
 }
 
 fn describe(cluster: &ValidatedCluster, recovery: &Recovery, plan: &RecoveryPlan) -> String {

@@ -101,7 +101,7 @@ pub fn build(
                 user: user.clone(),
                 default_replication_factor: crate::broker_admin::replica_count(cluster.replication_factor),
                 default_min_in_sync_replicas: crate::broker_admin::replica_count(cluster.min_in_sync_replicas),
-                offset_gap: None,
+                offset_gap: cluster.archives.requested_offset_gap(),
             })
         }
         _ => None,

@@ -13,10 +13,11 @@ use kube::{
 
 use crate::{
     api::v1alpha1::{
-        MessageQueueCluster, MessageQueueRecovery, MessageQueueRecoveryStatus, Reason, RecoveryForecast, RecoveryPhase,
+        MessageQueueCluster, MessageQueueRecovery, MessageQueueRecoverySpec, MessageQueueRecoveryStatus, Reason,
+        RecoveryForecast, RecoveryPhase,
     },
     backup_recovery::forced_recovery::{self, NotPrepared, execute, thaw, while_frozen},
-    broker_admin::{Endpoint, QuorumLoss, RecoveryPlan},
+    broker_admin::{Endpoint, OffsetGap, QuorumLoss, RecoveryPlan, offset_gap},
     cluster_view::observe::{ObservedCluster, brokers_of},
     reconciler::{
         Context, Error, ErrorContext,
@@ -66,7 +67,7 @@ async fn advance(recovery: MessageQueueRecovery, ctx: Arc<Context>) -> Result<Ac
     }
     let Some((situation, observed)) = look(&ctx, &recovery, now).await? else { return Ok(Action::await_change()) };
     let step = plan::next(&recovery.spec, &before, &situation);
-    let (after, said) = take(&ctx, &before, &observed, &situation, step, now).await;
+    let (after, said) = take(&ctx, &recovery.spec, &before, &observed, &situation, step, now).await;
     let after = status::next(&recovery, after, &said, now);
     if before != after {
         write_status(&ctx, &recovery, &after).await?;
@@ -103,6 +104,7 @@ async fn look(
 /// Returns the new status, and the reason and message for its condition.
 async fn take(
     ctx: &Context,
+    spec: &MessageQueueRecoverySpec,
     before: &MessageQueueRecoveryStatus,
     observed: &ObservedCluster,
     situation: &Situation,
@@ -132,7 +134,7 @@ async fn take(
             after.phase = RecoveryPhase::Recovering;
             status::StepReport::new(Reason::Recovering, "the plan is approved, and is being carried out")
         }
-        Step::CarryOut => match carried_out(ctx, &endpoints, loss, before).await {
+        Step::CarryOut => match carried_out(ctx, &endpoints, loss, before, offset_gap(spec.offset_gap)).await {
             Ok(()) => status::StepReport::new(Reason::Recovering, "the plan is applied; the members are starting"),
             Err(NotApplied::OtherPlan) => {
                 (after.phase, after.plan_hash, after.forecast) = (RecoveryPhase::Pending, None, None);
@@ -182,11 +184,12 @@ async fn carried_out(
     endpoints: &[&Endpoint],
     loss: QuorumLoss,
     approved: &MessageQueueRecoveryStatus,
+    offset_gap: Option<OffsetGap>,
 ) -> Result<(), NotApplied> {
     let ready = while_frozen(ctx, endpoints, loss, async {
         let planned = forced_recovery::plan(ctx, endpoints).await?;
         match is_approved(&planned.plan, endpoints, approved) {
-            true => forced_recovery::prepare(ctx, endpoints, planned).await.map(Some),
+            true => forced_recovery::prepare(ctx, endpoints, planned, offset_gap).await.map(Some),
             false => Ok(None),
         }
     });

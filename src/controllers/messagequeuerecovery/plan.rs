@@ -140,6 +140,7 @@ mod tests {
             let spec = MessageQueueRecoverySpec {
                 cluster: ClusterReference { name: "demo".into() },
                 approve: approve.map(str::to_owned),
+                offset_gap: None,
             };
             let forecast = RecoveryForecast { from: vec!["demo-0-0".into()], ..RecoveryForecast::default() };
             let status = MessageQueueRecoveryStatus {
@@ -151,7 +152,11 @@ mod tests {
             let step = format!("{:?}", next(&spec, &status, &situation));
             assert!(step.starts_with(expected), "{what}: {step}");
         }
-        let spec = MessageQueueRecoverySpec { cluster: ClusterReference { name: "demo".into() }, approve: None };
+        let spec = MessageQueueRecoverySpec {
+            cluster: ClusterReference { name: "demo".into() },
+            approve: None,
+            offset_gap: None,
+        };
         assert_eq!(next(&spec, &MessageQueueRecoveryStatus::default(), &one()), Step::Plan);
     }
 }

@@ -84,6 +84,7 @@ fn restore_args(restore: &MessageQueueRestore) -> Vec<String> {
         args.extend(lost.include_transactions.then(|| "--include-transactions".to_owned()));
     } else {
         args.extend(what(restore));
+        args.extend(restore.spec.offset_gap.map(|size| format!("--offset-gap={size}")));
         args.push(format!("--id={}", restore.id()));
     }
     args.push(format!("--result={RESULT_PATH}"));

@@ -124,3 +124,12 @@ async fn a_mistyped_bucket_or_a_wrong_key_stalls_a_new_cluster_and_names_the_fie
         );
     }
 }
+
+#[tokio::test]
+async fn a_new_cluster_gets_the_offset_gap() {
+    let world = new(json!({ "bootstrap": { "recovery": { "archive": { "store": store(SOURCE) }, "offsetGap": 0 } } }));
+    run(&world, 5).await;
+    complete(&world);
+    run(&world, 3).await;
+    assert_eq!(world.brokers.offset_gap(), Some(0));
+}

@@ -361,3 +361,19 @@ async fn quorum_is_not_reported_lost_while_a_promoted_cluster_starts() {
         world.seconds.fetch_add(30, Ordering::Relaxed);
     }
 }
+
+#[tokio::test]
+async fn only_a_failover_gets_the_offset_gap() {
+    let with_gap = |promote| json!({ "store": store(PRIMARY), "promote": promote, "offsetGap": 7 });
+    for (how, gap) in [("Failover", Some(7)), ("Switchover", None)] {
+        let world = following(json!({ "standby": with_gap("Never") })).await;
+        world.brokers.change_source(FIRST, |source| source.handed_over = true);
+        world.set_spec("standby", with_gap(how));
+        run(&world, 2).await;
+        assert_eq!((calls(&world, "apply_source"), world.brokers.offset_gap()), (1, gap), "{how}");
+    }
+    let world = new(json!({ "standby": with_gap("Never"), "image": "without-gaps" }));
+    run(&world, 4).await;
+    assert_eq!(world.stalled().as_deref(), Some("BrokerTooOld"));
+    assert!(world.message(ConditionType::Stalled).contains("standby.offsetGap"));
+}

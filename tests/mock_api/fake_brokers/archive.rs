@@ -93,6 +93,7 @@ impl FakeState {
     }
 
     pub(super) fn apply_source(&mut self, member: &str, request: &ApplySourceRequest) -> Result<(), Refusal> {
+        self.offset_gap = request.bootstrap.offset_gap.map(|gap| gap.size());
         let source = self.source(member)?;
         match (source.stage, request.promotion) {
             (SourceStage::Complete, None) | (SourceStage::Following | SourceStage::Founding, Some(_)) => {}

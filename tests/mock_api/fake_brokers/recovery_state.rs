@@ -15,6 +15,10 @@ impl Clone for FakeBrokers {
 }
 
 impl FakeBrokers {
+    pub fn offset_gap(&self) -> Option<u64> {
+        self.lock().offset_gap
+    }
+
     /// The nonces of the forced recoveries that members have applied. Members with different nonces belong to different
     /// clusters.
     pub fn recoveries(&self) -> BTreeSet<u64> {
@@ -26,6 +30,7 @@ impl FakeState {
     pub(super) fn recover(&mut self, member: &str, part: &RecoveryPart) {
         let body: Value = serde_json::from_slice(&part.body.0).unwrap_or_default();
         let nonce = body["nonce"].as_str().and_then(|nonce| u64::from_str_radix(nonce, 16).ok()).unwrap_or_default();
+        self.offset_gap = body["offsetGap"].as_u64();
         // A disk that has applied a plan keeps its nonce.
         self.recovered.entry(member.to_owned()).or_insert((part.plan_hash.clone(), nonce));
     }

@@ -249,3 +249,13 @@ async fn the_job_gets_the_members_settings_for_meshes_and_workload_identity() {
     let keys = ["azure.workload.identity/use", "app.kubernetes.io/name", "app", "sidecar.istio.io/inject"];
     assert_eq!(keys.map(|key| metadata["labels"][key].is_string()), [true, true, false, false]);
 }
+
+#[tokio::test]
+async fn the_job_gets_the_offset_gap() {
+    let world = writing().await;
+    create(&world, json!({ "from": { "archive": {} }, "offsetGap": 0 }));
+    step(&world).await;
+    step(&world).await;
+    let args = jobs(&world).into_values().next().expect("a Job");
+    assert!(args.contains(" --offset-gap=0 "), "{args}");
+}
