@@ -158,8 +158,9 @@ impl Mqtt {
                 return self.write(Disconnect { reason_code, reason_string, ..Disconnect::default() }.into(), session);
             }
             (Stage::LoggingIn, ReplyCode::AccessRefused) => Reason::BadCredentials,
-            // `CONNACK` has no code for a takeover or an administrator's action.
-            (_, ReplyCode::ConnectionForced) => Reason::Unavailable,
+            // The cause is temporary, such as a switchover. MQTT.js never reconnects after a refusal, even after "Server
+            // unavailable", but it does after a closed socket.
+            (_, ReplyCode::ConnectionForced) => return,
             _ => reason,
         };
         let reason_code = (reason as u8).try_into().unwrap_or(ConnectAckReason::UnspecifiedError);

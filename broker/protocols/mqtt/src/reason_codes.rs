@@ -13,7 +13,6 @@ pub(crate) enum Reason {
     InvalidClientId = 0x85,
     BadCredentials = 0x86,
     NotAuthorized = 0x87,
-    Unavailable = 0x88,
     BadAuthenticationMethod = 0x8c,
     TakenOver = 0x8e,
     InvalidTopic = 0x90,

@@ -28,16 +28,19 @@ class Case(brokers.Case):
         self.tenant = Tenant.create(self.cluster)
 
     def mqtt(self, user: str | None, password: str | None = None, client_id: str = "", *, tls: ssl.SSLContext | None = None, port: int = 0) -> dialects.Mqtt:
-        """Its `code` is that of the CONNACK."""
+        """Its `code` is that of the CONNACK, or -1 if there was none."""
         client = dialects.Mqtt(paho.Client(paho.CallbackAPIVersion.VERSION2, client_id, protocol=paho.MQTTv5, reconnect_on_failure=False))
         client.paho.username_pw_set(user, password)
+        responses = client.responses
+        client.paho.on_socket_close = lambda *_: responses.put((False, -1))
         if tls:
             client.paho.tls_set_context(tls)
         client.paho.connect(HOST, port or self.cluster.listeners()["mqtts" if tls else "mqtt"])
         client.paho.loop_start()
         # Paho closes its sockets only when it is freed, and cannot use more than 1,024.
         self.addCleanup(leave_if_alive, weakref.ref(client))
-        _, client.code = client.responses.get(timeout=TIMEOUT)
+        _, client.code = responses.get(timeout=TIMEOUT)
+        client.paho.on_socket_close = None
         return client
 
     def log(self) -> str:

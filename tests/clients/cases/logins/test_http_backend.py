@@ -116,14 +116,14 @@ class Service(Case):
         self.serve(timeoutSeconds=1)
         self.service.decide = lambda request: 503 if request.endpoint == request.form["username"] else "allow management"
         for failing in "user", "vhost":
-            self.assertEqual([self.mqtt(failing, PASSWORD).code, self.cluster.ask("GET", "vhosts", login=f"{failing}:a")[0]], [136, 503])
+            self.assertEqual([self.mqtt(failing, PASSWORD).code, self.cluster.ask("GET", "vhosts", login=f"{failing}:a")[0]], [-1, 503])
 
     def test_an_ldap_outage_is_retriable_even_if_the_service_denies_the_user(self) -> None:
         ldap = {"urls": [f"ldap://{HOST}:{servers.free_port()}"], "insecure": True, "userDnPattern": "uid=${username},dc=test"}
         service = self.enterContext(AuthService(lambda _: "deny"))
         for http_settings in None, service.settings():
             self.start(ldap=ldap, http=http_settings)
-            self.assertEqual([self.mqtt("ann", PASSWORD).code, self.cluster.ask("GET", "vhosts", login="ann:a")[0]], [136, 503])
+            self.assertEqual([self.mqtt("ann", PASSWORD).code, self.cluster.ask("GET", "vhosts", login="ann:a")[0]], [-1, 503])
             self.assertEqual(self.mqtt("guest", PASSWORD).code, 134)
 
     def test_a_login_may_take_as_long_as_the_timeout(self) -> None:
@@ -138,7 +138,7 @@ class Service(Case):
     def test_a_client_error_fails_only_its_login(self) -> None:
         self.serve(timeoutSeconds=1)
         self.service.decide = lambda request: 503 if request.endpoint == "vhost" else int(request.form["username"]) or "allow"
-        self.assertEqual([self.mqtt(it, PASSWORD).code for it in ("0", "401", "404", "422")], [136, 134, 134, 134])
+        self.assertEqual([self.mqtt(it, PASSWORD).code for it in ("0", "401", "404", "422")], [-1, 134, 134, 134])
         # The status names the first URL that has failed, which would be userUrl.
         brokers.until("the provider's status", lambda: "http is unavailable" in self.log())
         self.assertIn("http is unavailable: vhostUrl", self.log())

@@ -5,7 +5,8 @@ mod engine;
 
 use engine::Act::{self, *};
 use engine::{Engine, MAX_MESSAGE_BYTES};
-use holdfast_amqp_codec::FieldValue;
+use holdfast_amqp_codec::{FieldValue, ReplyCode};
+use holdfast_session::Refusal;
 use rmqtt_codec::v5;
 use tokio_util::codec::Decoder;
 
@@ -139,6 +140,17 @@ fn a_refusal_has_the_code_of_the_clients_version() {
         ("PINGREQ", "lost", ""),
     ] {
         new().play([(packet(sent), requests, packets)]);
+    }
+}
+
+#[test]
+fn a_temporary_refusal_only_closes_the_socket() {
+    for connect in [V3, V5] {
+        let mut engine = new();
+        engine.run(Hold);
+        engine.run(packet(&format!("CONNECT {connect} 'ann' 'pw'")));
+        engine.connection.close(Refusal::new(ReplyCode::ConnectionForced, "this cluster has handed over"), 0);
+        engine.play([(Alarm(None), "lost", "")]);
     }
 }
 
