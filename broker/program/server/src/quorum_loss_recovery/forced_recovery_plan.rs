@@ -210,13 +210,13 @@ mod tests {
     fn recovered(disk: DirInventory, by: &HashedPlan) -> DirInventory {
         let inventory =
             DiskInventory { epoch: by.plan.next_epoch(), copies: Vec::new(), metadata: None, ..disk.survey };
-        DirInventory { survey: inventory, record: Some(by.record(7)) }
+        DirInventory { survey: inventory, record: Some(by.record(7, None)) }
     }
 
     /// A disk from which the metadata continued after the recovery. `came` are the members that have joined the new
     /// epoch since.
     fn gone_on(disk: DirInventory, by: &HashedPlan, came: &[u64]) -> DirInventory {
-        let DirInventory { survey: mut inventory, record } = DirInventory { record: Some(by.record(7)), ..disk };
+        let DirInventory { survey: mut inventory, record } = DirInventory { record: Some(by.record(7, None)), ..disk };
         let incarnations: BTreeMap<u64, GroupIncarnation> =
             by.plan.groups.iter().map(|group| (group.group, group.next_incarnation(7).into())).collect();
         (inventory.epoch, inventory.incarnation) = (by.plan.next_epoch(), incarnations[&0]);
@@ -410,7 +410,7 @@ mod tests {
         let begun = HashedPlan::make(&[of_member(1), of_member(2)], None).expect("a plan");
         let mut done = of_member(1);
         done.survey.epoch = begun.plan.next_epoch();
-        done.record = Some(Record { plan_hash: "made by another version".into(), ..begun.record(7) });
+        done.record = Some(Record { plan_hash: "made by another version".into(), ..begun.record(7, None) });
         let error = HashedPlan::make(&[done.clone(), of_member(2)], None).expect_err("it cannot be finished here");
         assert_eq!(error, PlanError::OtherVersion("demo-1-0".into()));
         assert!(error.remedy().contains("leave out the disks that are still of the earlier epoch (demo-1-0)"));
