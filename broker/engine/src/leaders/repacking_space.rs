@@ -7,13 +7,35 @@ use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 
-/// In each interval, a leader takes at most this fraction of a replica's spare space. Other leaders take some too, and
-/// the members' reports are about one interval old.
-const FRACTION: u64 = 8;
+/// In each interval, a replica's spare space is divided among the members, since each may be repacking. One more share
+/// stays free, since the members' reports are about one interval old. No share is smaller than this fraction.
+const MAX_SHARES: usize = 8;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A shortage lasts this much longer than its alarm. An alarm ends with too little space for ordinary repacking, so the
 /// next one would follow at once.
 const SHORTAGE_AFTER_ALARM: Duration = Duration::from_secs(60);
+
+/// How much a group's fullest replica needs the space of sparse entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Urgency {
+    Low,
+    /// Its volume is nearly full. Once the alarm begins, little space is left to repack in.
+    NearlyFull,
+    /// It has a disk alarm, or has just had one.
+    Shortage,
+}
+
+impl Urgency {
+    /// Entries are sparse if they take more than this, in percent of their live messages. Messages that fill 80 % of a
+    /// volume must neither raise nor keep its alarm.
+    pub(super) fn sparse_percent(self) -> u64 {
+        match self {
+            Urgency::Low => 175,
+            Urgency::NearlyFull => 110,
+            Urgency::Shortage => 105,
+        }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct RepackingSpace {
@@ -38,9 +60,14 @@ impl RepackingSpace {
         self.shortages.extend(cluster.alarms.full_disks().map(|member| (member, now + SHORTAGE_AFTER_ALARM)));
     }
 
-    /// Whether a replica of the group has a disk alarm, or has just had one.
-    pub(super) fn is_short(&self, group: RaftGroupId, cluster: &Cluster) -> bool {
-        !self.shortages.is_empty() && members_of(group, cluster).any(|member| self.shortages.contains_key(&member))
+    pub(super) fn urgency(&self, group: RaftGroupId, cluster: &Cluster) -> Urgency {
+        let volumes = cluster.volumes.by_member();
+        let of_member = |member| match volumes.get(&member) {
+            _ if self.shortages.contains_key(&member) => Urgency::Shortage,
+            Some(volume) if volume.is_nearly_full() => Urgency::NearlyFull,
+            _ => Urgency::Low,
+        };
+        members_of(group, cluster).map(of_member).max().unwrap_or(Urgency::Low)
     }
 
     /// What may be proposed in one [`INTERVAL`], by the group's fullest replica. Nothing if a live one has not reported.
@@ -56,6 +83,6 @@ impl RepackingSpace {
             None if live.contains(&member) && !cluster.volumes.has_report_of(member) => 0,
             None => u64::MAX,
         });
-        spare.min().unwrap_or(0) / FRACTION
+        spare.min().unwrap_or(0) / (live.len() + 1).min(MAX_SHARES) as u64
     }
 }

@@ -24,7 +24,7 @@ use crate::io::Severity;
 use crate::leaders::Leaders;
 use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::leaders::disk_reads::DeferredRequest;
-use crate::leaders::repacking_space::RepackingSpace;
+use crate::leaders::repacking_space::{RepackingSpace, Urgency};
 
 const LOOKS_PER_TICK: usize = 64;
 const MESSAGES_PER_TICK: usize = 8192;
@@ -34,10 +34,6 @@ const ENTRY_BYTES: u64 = 64 << 10;
 /// A group that keeps less is left alone.
 const MIN_STORED_BYTES: u64 = 4 << 10;
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Entries are sparse if they take more than this, in percent of their live messages.
-const SPARSE_PERCENT: u64 = 175;
-/// The same while space is short. Messages that fill 80 % of a volume must not keep its alarm.
-const SPARSE_PERCENT_IN_SHORTAGE: u64 = 115;
 /// The headers of a new entry must not make it sparse.
 const MIN_SAVED_BYTES: u64 = 64;
 /// See [`crate::RepackSettings::is_eager`].
@@ -47,14 +43,18 @@ const EAGER_ONE_IN: u64 = 4;
 struct Usage {
     stored_bytes: u64,
     live_bytes: u64,
-    is_space_short: bool,
+    urgency: Urgency,
 }
 
 impl Usage {
     fn is_sparse(self) -> bool {
-        let exceeds = |percent: u64| self.stored_bytes * 100 > self.live_bytes * percent;
+        let exceeds = |urgency: Urgency| self.stored_bytes * 100 > self.live_bytes * urgency.sparse_percent();
         let saves_space = self.stored_bytes >= self.live_bytes + MIN_SAVED_BYTES;
-        exceeds(SPARSE_PERCENT) || self.is_space_short && saves_space && exceeds(SPARSE_PERCENT_IN_SHORTAGE)
+        exceeds(Urgency::Low) || saves_space && exceeds(self.urgency)
+    }
+
+    fn is_space_short(self) -> bool {
+        self.urgency > Urgency::Low
     }
 }
 
@@ -117,7 +117,7 @@ fn repackable<'a>(group: RaftGroupId, cluster: &'a Cluster, cx: &Cx) -> Option<&
 fn is_worth_repacking(entry: &ScannedEntry, usage: Usage, cx: &Cx) -> bool {
     let is_original = entry.messages.first().is_some_and(|id| id.index == entry.index);
     let is_sampled = cx.config.repacking.is_eager && is_original && entry.index.is_multiple_of(EAGER_ONE_IN);
-    usage.is_sparse() || is_sampled && !usage.is_space_short
+    usage.is_sparse() || is_sampled && !usage.is_space_short()
 }
 
 fn is_live(index: u64, machine: &QueueMachine) -> bool {
@@ -138,7 +138,7 @@ impl Repacker {
         let usage = Usage {
             stored_bytes: compacted.kept_bytes,
             live_bytes: machine.live_bytes(overhead_bytes),
-            is_space_short: self.space.is_short(group, cluster),
+            urgency: self.space.urgency(group, cluster),
         };
         let is_due = cx.config.repacking.is_eager || usage.is_sparse() && usage.stored_bytes >= MIN_STORED_BYTES;
         if !is_due {
@@ -198,7 +198,7 @@ impl Pass {
             let place = cluster.replicas.hosts().and_then(|host| host.place_on_disk(self.group, entry.index));
             let usage = |stored: u32| Usage { stored_bytes: stored.into(), live_bytes, ..self.usage };
             let Some(place) = place.filter(|place| is_worth_repacking(&entry, usage(place.len), cx)) else { continue };
-            if self.usage.is_space_short && *self.segment.get_or_insert(place.segment) != place.segment {
+            if self.usage.is_space_short() && *self.segment.get_or_insert(place.segment) != place.segment {
                 self.resume_at = Some(entry.index);
                 return false;
             }

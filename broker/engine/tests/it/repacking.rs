@@ -134,3 +134,14 @@ fn during_and_after_a_disk_alarm_even_a_fifth_of_an_entry_is_freed() {
         assert!(stored.max(written) < live_bytes / 10 * 11, "{stored} stored and {written} written for {live_bytes}");
     }
 }
+
+#[test]
+fn a_nearly_full_volume_is_repacked_before_its_alarm() {
+    for (free_mib, repacks) in [(300, false), (100, true)] {
+        let mut cluster = Cluster::ready(1);
+        leave_of_each_batch(&mut cluster, 0..3, 17);
+        report_space(&mut cluster, 0, free_mib, false);
+        cluster.run_s(50);
+        assert_eq!(cluster.member(0).metrics().repacked_bytes > 0, repacks, "{free_mib} MiB are free");
+    }
+}

@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import os
+import random
 import tempfile
 import unittest
 from collections.abc import Callable
@@ -66,6 +67,30 @@ class Garbage(unittest.TestCase):
 
     def test_it_also_ends_if_many_queues_share_each_segment(self) -> None:
         self.check_priority_queues(members=1, count=20)
+
+    def test_a_busy_priority_queue_can_keep_four_fifths_of_a_volume(self) -> None:
+        broker, body, priorities = self.members.grow_to(3), os.urandom(50_000), random.Random(1)
+        broker.declare("/", "q", {"x-max-priority": 4})
+        kept, replaced = (VOLUME_MIB << 20) * 4 // 5 // len(body), 250
+
+        def publish(count: int) -> None:
+            parameters = pika.URLParameters(f"{broker.uri()}?heartbeat=0&blocked_connection_timeout={PATIENCE}")
+            with pika.BlockingConnection(parameters) as connection:
+                channel = connection.channel()
+                channel.tx_select()
+                for batch in range(0, count, 8):
+                    for _ in range(min(8, count - batch)):
+                        channel.basic_publish("", "q", body, pika.BasicProperties(priority=priorities.randrange(5)))
+                    channel.tx_commit()
+
+        publish(kept)
+        self.members.kill(2)
+        for _ in range(10):
+            self.consume(broker, "q", replaced)
+            publish(replaced)
+        self.members.run(2)
+        until("the member to catch up", lambda: all(self.members.health(at)["zoneFaultTolerant"] for at in range(3)), 3 * PATIENCE)
+        until("the end of all alarms", lambda: not self.members.full_members(), 3 * PATIENCE)
 
     def test_consuming_the_messages_with_short_delays_ends_the_alarm(self) -> None:
         broker = self.members.grow_to(1)
