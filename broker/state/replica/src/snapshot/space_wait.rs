@@ -6,22 +6,31 @@
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;
 use holdfast_machines::time::{Duration, Instant};
+use tracing::warn;
 
 use crate::group::Group;
 use crate::host::context::Context;
+
+/// A pause is logged once no space has been freed for this long.
+const LOG_AFTER: Duration = Duration::from_secs(5);
 
 /// The most free space that was seen during a pause, and when.
 #[derive(Clone, Copy)]
 pub(crate) struct SpaceWait {
     free_bytes: u64,
     since: Instant,
+    is_logged: bool,
 }
 
 impl SpaceWait {
+    fn new(free_bytes: u64, now: Instant) -> Self {
+        Self { free_bytes, since: now, is_logged: false }
+    }
+
     /// How long the free space has not grown.
     fn stagnation(&mut self, free_bytes: u64, now: Instant) -> Duration {
         if free_bytes > self.free_bytes {
-            *self = Self { free_bytes, since: now };
+            *self = Self::new(free_bytes, now);
         }
         now.since(self.since)
     }
@@ -41,7 +50,11 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             incoming.space_wait = None;
             return false;
         }
-        let wait = incoming.space_wait.get_or_insert(SpaceWait { free_bytes: budget.free_bytes(), since: cx.now });
-        wait.stagnation(budget.free_bytes(), cx.now) < cx.config.snapshot_give_up / 2
+        let wait = incoming.space_wait.get_or_insert(SpaceWait::new(budget.free_bytes(), cx.now));
+        let stagnation = wait.stagnation(budget.free_bytes(), cx.now);
+        if stagnation >= LOG_AFTER && !std::mem::replace(&mut wait.is_logged, true) {
+            warn!(group = %self.id, "a raft snapshot is waiting for disk space; if this repeats, make the volume larger");
+        }
+        stagnation < cx.config.snapshot_give_up / 2
     }
 }
