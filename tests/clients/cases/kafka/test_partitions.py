@@ -42,6 +42,13 @@ class Partitions(Case):
         self.assertRegex(str(self.cluster.ask("DELETE", *path, binding["properties_key"])), "400.*cannot be unbound")
         self.fill("a")
 
+    def test_a_partition_gets_no_second_number(self) -> None:
+        self.create(3)
+        body = {"routing_key": "1", "arguments": {"x-stream-partition-order": 1}}
+        self.assertRegex(str(self.cluster.ask("POST", "bindings", "/", "e", self.name, "q", f"{self.name}#0", body=body)), "400.*second number")
+        self.fill("a")
+        self.assertEqual(self.values(), [b"a"] * 3)
+
     def test_freeing_a_user_spares_the_partitions_that_it_has_added(self) -> None:
         tenant = self.tenant_with_topic()
         other = tenant.user()

@@ -56,6 +56,7 @@ pub(in crate::clients) fn admit(call: Call, gate: ClientGate<'_>) -> Result<Perm
         }
         Call::BindQueue { queue, exchange, routing_key, arguments } => {
             let binding = binding(&exchange, to_queue(queue), routing_key, &arguments, gate)?;
+            gate.meta.check_binding(&vhost, &binding).map_err(refusal_of)?;
             MetaCommand::Bind { vhost, binding, session }
         }
         Call::UnbindQueue { queue, exchange, routing_key, arguments } => {

@@ -37,6 +37,23 @@ impl MetaMachine {
     }
 
     /// # Errors
+    /// The binding would give a Kafka topic's partition a second number.
+    pub fn check_binding(&self, vhost: &str, binding: &Binding) -> Result<(), Refusal> {
+        let (Destination::Queue { name }, Some(number)) = (&binding.destination, binding.partition()) else {
+            return Ok(());
+        };
+        match self.topic_that_needs(vhost, name) {
+            Some(topic) if binding.source == topic && *name != format!("{topic}#{number}") => Err(Refusal {
+                code: 406,
+                text: format!(
+                    "a partition cannot get a second number: use CreatePartitions to grow the topic '{topic}'"
+                ),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// # Errors
     /// The binding makes its stream a partition of a Kafka topic.
     pub fn check_unbinding(&self, vhost: &str, binding: &Binding) -> Result<(), Refusal> {
         let (Destination::Queue { name }, Some(number)) = (&binding.destination, binding.partition()) else {
