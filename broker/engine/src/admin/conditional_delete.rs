@@ -54,7 +54,10 @@ impl Member {
     pub(crate) fn conditional_delete_answered(&mut self, request: AdminRequestId, queue: QueueId, reply: QueueReply) {
         let (error, hint) = match reply {
             QueueReply::InUse => ("Queue is in use", "stop its consumers first"),
-            QueueReply::NotEmpty => ("Queue is not empty", "consume or purge its messages first"),
+            QueueReply::NotEmpty => (
+                "Queue is not empty",
+                "consume or purge its messages first, and let the target queues accept its waiting dead letters (messages_dlx)",
+            ),
             _ => return self.cluster.ask_metadata(MetaCommand::DeleteQueue { queue }, Waiter::Admin(request)),
         };
         if self.cluster.admin_requests.is_expected(request) {
