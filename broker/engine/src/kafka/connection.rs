@@ -11,7 +11,7 @@ use holdfast_kafka::audit;
 use holdfast_kafka::codec::MAX_ELEMENTS;
 use holdfast_kafka::frames::{Frames, MAX_BYTES, MAX_BYTES_BEFORE_LOGIN};
 use holdfast_kafka::groups::groups_of;
-use holdfast_kafka::messages::{InitProducerIdResponse, ProduceRequest};
+use holdfast_kafka::messages::InitProducerIdResponse;
 use holdfast_kafka::records::CheckedProduce;
 use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_machines::codec::Pieces;
@@ -19,6 +19,7 @@ use holdfast_machines::meta::MetaReply;
 use holdfast_machines::queue::QueueReply;
 use holdfast_machines::time::{Duration, Instant};
 
+use super::batch_size_limits::{limits_of, max_received_bytes};
 use super::close_on_memory_pressure::UnreadBacklog;
 use super::close_reason::CloseReason;
 use super::coordinator_forwarding::{ForwardedRequest, pattern_of};
@@ -342,11 +343,19 @@ impl Connection {
             return Err(CloseReason::OffsetsAwaited);
         }
         let max = if self.login.is_done() { MAX_BYTES } else { MAX_BYTES_BEFORE_LOGIN };
-        let is_reading = !self.frames.has_frame() && self.frames.next_size() <= Some(max);
+        let is_reading =
+            !self.frames.has_frame() && self.frames.next_size() <= Some(max) && !self.awaits_memory(context);
         self.arrival.set_reading(is_reading, context.cx.now);
         let endpoint = context.clients.connections.endpoint_mut(context.conn);
         context.cx.outputs.extend(endpoint.and_then(|endpoint| endpoint.set_reading(context.conn, is_reading)));
         Ok(())
+    }
+
+    /// Whether the next request fits into the member's memory only once the batches before it are checked and sent.
+    fn awaits_memory(&self, context: &RequestContext<'_>) -> bool {
+        let is_unsent = |slot: &&Slot| slot.state.is_produce() && !matches!(slot.state, State::Producing(_));
+        let held: usize = self.slots.iter().filter(is_unsent).map(|slot| slot.bytes).sum();
+        held > 0 && held + self.frames.next_size().unwrap_or(0) > max_received_bytes(&context.cx.config.budgets)
     }
 
     fn has_capacity(&self, context: &RequestContext<'_>) -> bool {
@@ -366,6 +375,9 @@ impl Connection {
     }
 
     fn read_request(&mut self, context: &mut RequestContext<'_>) -> Result<bool, CloseReason> {
+        if self.login.is_done() && self.frames.next_size() <= Some(MAX_BYTES) {
+            self.frames.skip_batches_above(max_received_bytes(&context.cx.config.budgets));
+        }
         let Some(size) = self.frames.next_size().filter(|_| self.has_capacity(context)) else { return Ok(false) };
         if size > MAX_BYTES {
             let why = CloseReason::RequestTooLarge;
@@ -447,15 +459,16 @@ impl Connection {
                 State::Ready(Response::InitProducerId(producer_id(context.cx.rng.next_u64())).into())
             }
             Request::Produce(request) => {
-                let permit = |topic: &str, index| context.partition::<ProduceRequest>(topic, index).map(drop);
-                match request.begin_check(header.version, permit) {
+                match request.begin_check(header.version, |topic, index| limits_of(topic, index, context)) {
                     checking if checking.is_quick() => State::Checked(checking.finish()),
                     checking => State::Checking(self.hand_out(Work::Check(checking), context)),
                 }
             }
             Request::DeleteRecords(request) => State::Trimming(Writes::trim(request, context)),
             Request::DescribeLogDirs(request) => State::Sizes(PendingDescribeLogDirs::begin(request, context)),
-            Request::Fetch(request) => State::Fetching(Fetch::begin(request, &mut self.readers, context)),
+            Request::Fetch(request) => {
+                State::Fetching(Fetch::begin(request, header.version, &mut self.readers, context))
+            }
             Request::ListOffsets(request) => State::Listing(PendingListOffsets::begin(request, context)),
             Request::DescribeProducers(request) => State::Describing(PendingDescribeProducers::begin(request, context)),
             _ if groups_of(&request).is_some() => {

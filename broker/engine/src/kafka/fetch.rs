@@ -9,12 +9,15 @@ use std::task::Poll;
 use holdfast_access::{Operation, Permitted};
 use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Placed};
-use holdfast_kafka::messages::{FetchRequest, FetchResponse, Fetched, OfTopic, ToFetch, ToList, map_partitions};
+use holdfast_kafka::messages::{
+    FetchRequest, FetchResponse, Fetched, OfTopic, OfTopicId, ToFetch, ToList, TopicId, map_partitions,
+};
 use holdfast_kafka::records::amqp_conversion::AsRecord;
 use holdfast_kafka::records::{Builder, Compression};
 use holdfast_kafka::supported_apis::Response;
 use holdfast_machines::time::{Duration, Instant};
 
+use super::fetch_filler::Filler;
 use super::request_context::RequestContext;
 use crate::clients::streams::kafka_cursors::{CURSOR_KEPT_FOR, CachedRecord, PeekResult};
 use crate::peer_protocol::kafka::KafkaQuery;
@@ -64,6 +67,7 @@ struct Part {
     budget: usize,
     batches: Vec<Placed>,
     records: u64,
+    filler: Filler,
 }
 
 /// The size of a response so far, and its limit.
@@ -82,7 +86,10 @@ enum Progress {
 
 pub(super) struct Fetch {
     code: Code,
+    /// One whose id is unknown has an empty name.
     topics: Vec<OfTopic<Part>>,
+    /// The id of each topic, if the request has named them so.
+    ids: Vec<TopicId>,
     size: Size,
     min_bytes: usize,
     began: Instant,
@@ -258,9 +265,8 @@ impl Part {
             (Check::InRange, end) if end >= reader.next => end,
             _ => return failed(Code::NONE),
         };
-        // Some clients wait until their position has reached the end, also if no record lies before it.
         if self.batches.is_empty() && reader.offset < reader.next && reader.next == told.at(reader.isolation) {
-            self.batches.push(Placed { offset: reader.next - 1, batch: Builder::empty(1) });
+            self.batches.extend(self.filler.before(reader.next));
         }
         let cx = &mut *context.cx;
         if let Some(endpoint) = context.clients.connections.endpoint_mut(context.conn).filter(|_| self.records > 0) {
@@ -279,7 +285,12 @@ impl Part {
 }
 
 impl Fetch {
-    pub(super) fn begin(mut request: FetchRequest, readers: &mut Readers, context: &mut RequestContext<'_>) -> Fetch {
+    pub(super) fn begin(
+        mut request: FetchRequest,
+        version: i16,
+        readers: &mut Readers,
+        context: &mut RequestContext<'_>,
+    ) -> Fetch {
         let (now, isolation) = (context.cx.now, Isolation::of_level(request.isolation));
         readers.requests += 1;
         readers.all.retain(|_, reader| now.since(reader.used) < CURSOR_KEPT_FOR);
@@ -289,17 +300,27 @@ impl Fetch {
         } else {
             Code::NONE
         };
+        let ids: Vec<TopicId> = request.topics_by_id.iter().map(|it| it.id).collect();
+        for OfTopicId { id, topic } in request.topics_by_id {
+            let name = context.viewing(|view| view.name_to_fetch(id)).flatten().unwrap_or_default();
+            request.topics.push(OfTopic { name, ..topic });
+        }
         request.topics.retain(|_| code == Code::NONE);
-        let topics = map_partitions(request.topics, |topic, ToFetch { index, offset, max_bytes, .. }| {
-            let stream =
-                context.partition::<FetchRequest>(topic, index).and_then(|it| readers.seek(it, offset, isolation, now));
-            Part { index, stream, budget: max_bytes.max(0) as usize, batches: Vec::new(), records: 0 }
+        let topics = map_partitions(request.topics, |topic, wanted @ ToFetch { index, offset, max_bytes, .. }| {
+            let partition = match topic {
+                "" if !ids.is_empty() => Err(Code::UNKNOWN_TOPIC_ID),
+                _ => context.partition::<FetchRequest>(topic, index),
+            };
+            let stream = partition.and_then(|it| readers.seek(it, offset, isolation, now));
+            let filler = Filler::for_client(version, &wanted);
+            Part { index, stream, budget: max_bytes.max(0) as usize, batches: Vec::new(), records: 0, filler }
         });
         let remaining =
             context.clients.connections.flow.client_share(&context.cx.config.budgets).clamp(1, MAX_BYTES) as usize;
         Fetch {
             code,
             topics,
+            ids,
             size: Size { bytes: 0, max: remaining.min(request.max_bytes.max(0) as usize) },
             min_bytes: request.min_bytes.max(0) as usize,
             began: now,
@@ -341,6 +362,11 @@ impl Fetch {
 
     fn finish(&mut self, readers: &Readers, context: &mut RequestContext<'_>) -> Response {
         let topics = map_partitions(std::mem::take(&mut self.topics), |_, part| part.finish(readers, context));
-        Response::Fetch(FetchResponse { code: self.code, topics, ..Default::default() })
+        let response = FetchResponse { code: self.code, ..Default::default() };
+        if self.ids.is_empty() {
+            return Response::Fetch(FetchResponse { topics, ..response });
+        }
+        let topics_by_id = self.ids.iter().zip(topics).map(|(id, topic)| OfTopicId { id: *id, topic }).collect();
+        Response::Fetch(FetchResponse { topics_by_id, ..response })
     }
 }

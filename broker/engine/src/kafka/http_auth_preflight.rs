@@ -6,7 +6,7 @@
 
 use holdfast_access::Gate;
 use holdfast_kafka::groups::{Access, groups_of};
-use holdfast_kafka::messages::OfTopic;
+use holdfast_kafka::messages::{OfTopic, OfTopicId};
 use holdfast_kafka::supported_apis::{Header, Request};
 use holdfast_kafka::topics::{Address, Changes, View};
 
@@ -50,7 +50,13 @@ pub(super) fn may_start(request: &Request, pattern: Option<&String>, context: &m
             it.transactional_id.iter().for_each(|id| _ = view.admit_transactional_id(id));
         }
         Request::DescribeProducers(it) => check_partitions(it, &it.topics, |index| *index, view),
-        Request::Fetch(it) => check_partitions(it, &it.topics, |it| it.index, view),
+        Request::Fetch(it) => {
+            check_partitions(it, &it.topics, |it| it.index, view);
+            for OfTopicId { id, topic } in &it.topics_by_id {
+                let Some(name) = view.name_to_fetch(*id) else { continue };
+                topic.partitions.iter().for_each(|partition| check_partition(it, &name, partition.index, view));
+            }
+        }
         Request::ListOffsets(it) => check_partitions(it, &it.topics, |it| it.index, view),
         Request::DeleteRecords(it) => check_partitions(it, &it.topics, |it| it.index, view),
         Request::DescribeLogDirs(it) => match &it.topics {

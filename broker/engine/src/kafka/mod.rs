@@ -16,8 +16,9 @@
 //! | `detect_stalled_txn_producer` | a producer that is stuck before it sends its offsets |
 //! | `delay_find_txn_coordinator` | a producer that has reconnected during a transaction |
 //! | `describe_producers` | DescribeProducers |
-//! | `produce_throttling` | quotas |
+//! | `produce_throttling`, `batch_size_limits` | quotas; how large a batch may be |
 //! | `fetch`, `list_offsets`, `describe_log_dirs` | Fetch; ListOffsets; DescribeLogDirs |
+//! | `fetch_filler` | what moves a consumer to an end that has no record before it |
 //! | `topic_requests` | the requests that read or change the metadata |
 //! | `coordinator_forwarding`, `pending_queries` | the requests for the coordinator; what a gateway asks leaders |
 //! | `peer_query_handler`, `coordinator` | a leader's answers; the coordinators that run here |
@@ -28,6 +29,7 @@
 //! | `cluster_memory_per_user`, `memory_usage_per_user`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
 //! | `soft_memory_limit`, `per_user_throttle` | a memory account that may overshoot; work that is paced for each user |
 
+mod batch_size_limits;
 mod close_on_memory_pressure;
 mod close_reason;
 mod cluster_memory_per_user;
@@ -41,6 +43,7 @@ mod describe_log_dirs;
 mod describe_producers;
 mod detect_stalled_txn_producer;
 mod fetch;
+mod fetch_filler;
 mod hanging_transactions;
 mod http_auth_preflight;
 mod idempotent_ordering;

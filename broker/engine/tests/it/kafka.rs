@@ -242,10 +242,11 @@ fn neither_a_replica_that_is_behind_nor_the_cache_serves_a_deleted_key() {
             false => drop(cluster.reader(2, ("s", "t"), 1, &[from("first")])),
         }
         put(cluster, &writer, "deleted", None);
+        put(cluster, &writer, "last", Some(b"v"));
         cluster.run(Duration::from_secs(8));
-        assert_eq!(fetch(cluster, &writer, 0, 1000), Ok(vec![1]));
+        assert_eq!(fetch(cluster, &writer, 0, 1000), Ok(vec![1, 3]));
         let reader = KafkaClient::connect(cluster, 2);
-        assert_eq!(fetch(cluster, &reader, 0, 1000), Ok(vec![1]), "behind: {is_behind}");
+        assert_eq!(fetch(cluster, &reader, 0, 1000), Ok(vec![1, 3]), "behind: {is_behind}");
         assert_eq!(cluster.reader(2, ("s", "u"), 1, &[from("first")]).read(cluster).offset, 1);
     }
 }

@@ -36,6 +36,7 @@ mod from_archive;
 mod full_disks;
 mod global_parameters;
 mod kafka;
+mod kafka_applications;
 mod kafka_limits;
 mod kafka_transactions;
 mod large_commits;

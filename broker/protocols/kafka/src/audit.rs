@@ -79,10 +79,14 @@ fn denial(action: &'static str, object: &str, code: Code) -> Option<Event> {
 }
 
 /// One for each topic with a partition that is denied.
-fn denials<P>(action: &'static str, topics: &[OfTopic<P>], code_of: impl Fn(&P) -> Code) -> Vec<Event> {
+fn denials<'a, P: 'a>(
+    action: &'static str,
+    topics: impl IntoIterator<Item = &'a OfTopic<P>>,
+    code_of: impl Fn(&P) -> Code,
+) -> Vec<Event> {
     let first = |topic: &OfTopic<P>| topic.partitions.iter().find_map(|it| denial(action, &topic.name, code_of(it)));
     // The denial of a transactional id has its own record.
-    topics.iter().filter_map(first).filter(|it| it.code == Code::TOPIC_AUTHORIZATION_FAILED).collect()
+    topics.into_iter().filter_map(first).filter(|it| it.code == Code::TOPIC_AUTHORIZATION_FAILED).collect()
 }
 
 /// What a request for the coordinator is denied. This is known before it is sent, and its response may not name it.
@@ -151,7 +155,9 @@ pub fn of_response(response: &Response) -> Vec<Event> {
             });
             events.collect()
         }
-        Response::Fetch(all) => denials("consume", &all.topics, |it| it.code),
+        Response::Fetch(all) => {
+            denials("consume", all.topics.iter().chain(all.topics_by_id.iter().map(|it| &it.topic)), |it| it.code)
+        }
         Response::ListOffsets(all) => denials(DESCRIBE, &all.topics, |it| it.code),
         Response::Metadata(all) => {
             all.topics.iter().filter_map(|it| denial(DESCRIBE, it.name.as_ref()?, it.code)).collect()

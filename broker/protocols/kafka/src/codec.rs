@@ -29,7 +29,7 @@ const SHARED_BYTES: usize = 4 << 10;
 pub struct Malformed(pub &'static str);
 
 pub(crate) const TOO_MANY: Malformed = Malformed("it has more than 100,000 elements");
-const TRUNCATED: Malformed = Malformed("it ends in the middle of a value");
+pub(crate) const TRUNCATED: Malformed = Malformed("it ends in the middle of a value");
 
 /// Decides which fields a structure has, and how lengths are encoded.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,6 +66,10 @@ impl Reader {
         self.bytes.is_empty()
     }
 
+    pub(crate) fn remaining_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     fn take(&mut self, count: usize) -> Result<Bytes, Malformed> {
         if count <= self.bytes.len() { Ok(self.bytes.split_to(count)) } else { Err(TRUNCATED) }
     }
@@ -84,7 +88,7 @@ impl Reader {
     }
 
     /// `None` stands for null.
-    fn length(&mut self, width: Width) -> Result<Option<usize>, Malformed> {
+    pub(crate) fn length(&mut self, width: Width) -> Result<Option<usize>, Malformed> {
         Ok(match width {
             _ if self.format.is_flexible => self.varint()?.checked_sub(1),
             Width::Int16 => i16::read(self)?.try_into().ok(),
@@ -124,7 +128,7 @@ impl Writer {
         Writer { format, ..Writer::default() }
     }
 
-    fn length(&mut self, length: Option<usize>, width: Width) {
+    pub(crate) fn length(&mut self, length: Option<usize>, width: Width) {
         match width {
             _ if self.format.is_flexible => put_varint(length.map_or(0, |length| length as u64 + 1), &mut self.buffer),
             Width::Int16 => length.map_or(-1, |length| length as i16).write(self),

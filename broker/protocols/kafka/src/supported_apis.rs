@@ -17,13 +17,16 @@ use crate::messages::*;
 
 /// In place of the first flexible version, for a request that has none.
 const NEVER: i16 = i16::MAX;
-const PRODUCE: i16 = 0;
+pub(crate) const PRODUCE: i16 = 0;
+const FETCH: i16 = 1;
 const SASL_HANDSHAKE: i16 = 17;
 const SASL_AUTHENTICATE: i16 = 36;
 const API_VERSIONS: i16 = 18;
 /// These are advertised from [`MachineVersion::TRANSACTIONS`] on, and so are the later versions of Produce.
 const ABOUT_TRANSACTIONS: [i16; 8] = [24, 25, 26, 27, 28, 61, 65, 66];
 const PRODUCE_WITHOUT_TRANSACTIONS: i16 = 9;
+/// The next one is advertised from [`MachineVersion::FETCH_BY_ID`] on.
+const FETCH_BY_NAME: i16 = 12;
 /// Only Produce requests may be larger. The others are decoded and answered within one round.
 const MAX_OTHER_BYTES: usize = 8 << 20;
 
@@ -73,7 +76,7 @@ macro_rules! apis {
 // compresses only if version 0 is advertised.
 apis! {
     0 Produce [0, 12, 9] ProduceRequest ProduceResponse
-    1 Fetch [4, 12, 12] FetchRequest FetchResponse
+    1 Fetch [4, 13, 12] FetchRequest FetchResponse
     2 ListOffsets [1, 7, 6] ListOffsetsRequest ListOffsetsResponse
     3 Metadata [0, 12, 9] MetadataRequest MetadataResponse
     8 OffsetCommit [2, 9, 8] OffsetCommitRequest OffsetCommitResponse
@@ -144,12 +147,19 @@ pub enum BadRequest {
 }
 
 impl Header {
+    /// Reads up to the header's tags. The client id has the old encoding even in flexible versions, so `input` must have
+    /// the default format.
+    pub(crate) fn read(input: &mut Reader) -> Result<Header, Malformed> {
+        let (key, version) = (Wire::read(input)?, Wire::read(input)?);
+        Ok(Header { key, version, correlation: Wire::read(input)?, client: Wire::read(input)?, elements: 0 })
+    }
+
     fn is_supported(&self) -> bool {
         api(self.key).is_some_and(|api| (api.range.lowest..=api.range.highest).contains(&self.version))
     }
 
     /// An unknown version of ApiVersions is answered in version 0.
-    fn format(&self) -> Format {
+    pub(crate) fn format(&self) -> Format {
         let version = if self.is_supported() { self.version } else { 0 };
         Format { version, is_flexible: api(self.key).is_some_and(|api| version >= api.flexible_from) }
     }
@@ -159,6 +169,7 @@ impl Header {
         let code = if self.is_supported() { Code::NONE } else { Code::UNSUPPORTED_VERSION };
         let has_transactions = cluster >= MachineVersion::TRANSACTIONS;
         let offered = |Api { range, .. }: &Api| match range.key {
+            FETCH if cluster < MachineVersion::FETCH_BY_ID => Some(ApiRange { highest: FETCH_BY_NAME, ..*range }),
             _ if has_transactions => Some(range.clone()),
             PRODUCE => Some(ApiRange { highest: PRODUCE_WITHOUT_TRANSACTIONS, ..*range }),
             key => (!ABOUT_TRANSACTIONS.contains(&key)).then(|| range.clone()),
@@ -183,10 +194,8 @@ impl Request {
     }
 
     fn decode_within(frame: Bytes, max_elements: usize) -> Result<(Header, Request), BadRequest> {
-        // The client id has the old encoding even in flexible versions.
         let (size, input) = (frame.len(), &mut Reader::new(frame, Format::default()));
-        let (key, version) = (Wire::read(input)?, Wire::read(input)?);
-        let header = Header { key, version, correlation: Wire::read(input)?, client: Wire::read(input)?, elements: 0 };
+        let header @ Header { key, version, .. } = Header::read(input)?;
         // A client sends ApiVersions before it knows what is supported, so every version gets a response (KIP-511).
         if key != API_VERSIONS && !header.is_supported() {
             return Err(BadRequest::Unsupported { key, version });
@@ -228,9 +237,12 @@ impl Request {
         [SASL_HANDSHAKE, SASL_AUTHENTICATE].iter().any(|key| frame.starts_with(&key.to_be_bytes()))
     }
 
-    /// A header for the highest version, as a client would choose it.
+    /// A header for the highest version that can carry the request, as a client would choose it.
     pub fn header(&self, correlation: i32) -> Header {
-        let version = api(self.key()).map_or(0, |api| api.range.highest);
+        let version = match self {
+            Request::Fetch(fetch) if fetch.topics_by_id.is_empty() => FETCH_BY_NAME,
+            _ => api(self.key()).map_or(0, |api| api.range.highest),
+        };
         Header { key: self.key(), version, correlation, ..Header::default() }
     }
 

@@ -123,6 +123,10 @@ impl MachineVersion {
     pub const KAFKA_TOOLS: MachineVersion = MachineVersion(11);
     /// Adds [`crate::meta::TopicCommand::Repair`]. Freeing a user's queues spares the partitions of others' topics.
     pub const WHOLE_TOPICS: MachineVersion = MachineVersion(13);
+    /// Members can unpack and compact Kafka batches of up to 64 MiB.
+    pub const LARGE_BATCHES: MachineVersion = MachineVersion(13);
+    /// Members accept the version of Kafka's Fetch that names topics by their ids.
+    pub const FETCH_BY_ID: MachineVersion = MachineVersion(13);
     /// The queue of Kafka's groups does not count towards `max-queues`.
     pub const UNCOUNTED_GROUPS_QUEUE: MachineVersion = MachineVersion(11);
     /// A canary also has a stream and an MQTT session's queue, which the canaries of earlier members would delete.

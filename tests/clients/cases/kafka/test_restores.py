@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import ssl
 import subprocess
 import tempfile
@@ -181,6 +182,21 @@ class Restores(Case):
         self.finish(command)
         until("all members", lambda: all(self.has_returned(0, port) for port in self.cluster.ports))
         self.assertEqual(self.contents(self.copy, 2), before)
+
+    @pytest.mark.slow
+    def test_a_record_of_almost_64_mib_is_compacted_read_over_amqp_and_restored(self) -> None:
+        self.create(max_message_bytes="70000000", cleanup_policy="compact", segment_ms="500", min_cleanable_dirty_ratio="0")
+        value = os.urandom((64 << 20) - 1000)
+        records = [{"key": "small", "value": "replaced"}, {"key": "large", "value": value}, {"key": "small", "value": "kept"}]
+        self.produce(records, message_max_bytes=70_000_000, batch_size=70_000_000, linger_ms=1000, compression_type="lz4")
+        until("the compaction", lambda: [it.offset() for it in self.read()] == [1, 2])
+        with self.cluster.channel() as channel:
+            channel.basic_qos(prefetch_count=1)
+            _, _, body = next(channel.consume(f"{self.name}#0", arguments={"x-stream-offset": "first"}, inactivity_timeout=PATIENCE))
+        self.assertTrue(body == value)
+        self.back_up()
+        self.finish(self.restore(self.copy))
+        self.assertTrue([it.value() for it in self.read(name=self.copy)] == [value, b"kept"])
 
     def spread(self) -> None:
         """Creates the topic with each partition on one member, so that no copy of a disk has all of it."""

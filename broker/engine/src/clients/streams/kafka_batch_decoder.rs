@@ -6,13 +6,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use holdfast_kafka::records::Unpacked;
 use holdfast_kafka::records::amqp_conversion::{Audience, message_of};
-use holdfast_kafka::records::{MAX_BATCH_BYTES, Unpacked};
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::peer_protocol::stream_reads::Record;
 
-const MAX_BYTES: usize = 2 * MAX_BATCH_BYTES;
+/// The batch that was used last is kept even if it is larger.
+const MAX_BYTES: usize = 32 << 20;
 const MAX_BATCHES: usize = 64;
 const KEPT_FOR: Duration = Duration::from_secs(1);
 const RECORDS_PER_MARK: usize = 64;

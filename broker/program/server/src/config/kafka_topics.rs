@@ -10,7 +10,7 @@ use super::{Config, Environment};
 
 /// Has the section in JSON, and replaces it.
 const VARIABLE: &str = "HOLDFAST_KAFKA_TOPICS";
-/// No larger batch is accepted, whatever its topic allows.
+/// Only a topic's own `max.message.bytes` can be higher.
 const MAX_MESSAGE_BYTES: i64 = 16 << 20;
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

@@ -6,7 +6,10 @@
 //! A tombstone goes only `delete.retention.ms` after a *completed* pass covered it. All earlier values of its key are
 //! gone by then, so none can return.
 //!
-//! A pass ends below the first open transaction. It drops aborted records, and markers, which no reader needs.
+//! A pass ends below the first open transaction. It drops aborted records, and markers.
+//!
+//! As in Kafka, a partition still ends with a record afterwards, since applications wait for the one before the end
+//! offset. So the tombstones of the last write stay until further records follow, and so does a final marker.
 //!
 //! If the keys do not fit into memory, a pass maps them in *rounds*. Each round but the last only marks the records that
 //! its keys replace. So more keys cost more reads, and the stream is still written once.
@@ -37,8 +40,8 @@ use holdfast_machines::queue::{
     ClosedChunk, HiddenBatches, Pack, Payload, QueueCommand, Stream, StreamMessage, stored_size,
 };
 
+use crate::records::Unpacked;
 use crate::records::amqp_conversion::AsRecord;
-use crate::records::{MAX_BATCH_BYTES, Unpacked};
 use crate::topics::config_keys::value_of;
 use obsolete_record_bitmaps::Marks;
 use offset_map::{BYTES_PER_KEY, OffsetMap};
@@ -52,6 +55,10 @@ const MAX_ROUNDS: u32 = 16;
 const RUN_BYTES: usize = 1 << 20;
 /// A chunk spans at most this part of the age limit, since retention drops whole chunks.
 const CHUNKS_PER_LIMIT: u64 = 16;
+/// The producer may have compressed far better than this crate does, and the result must fit into a command. So a chunk
+/// may grow to the first size, or by the second.
+const MAX_REWRITTEN_BYTES: usize = 120 << 20;
+const MAX_GROWTH_BYTES: usize = 32 << 20;
 
 /// Why a pass cannot go on. What it has compacted so far stays valid.
 #[derive(Debug, thiserror::Error)]
@@ -109,6 +116,8 @@ pub struct Pass {
     mapped: u64,
     /// Tombstones below this offset go.
     horizon: u64,
+    /// Where the stream ended for readers of committed records when the pass began.
+    stable_offset: u64,
     /// The oldest tombstone that stays. It makes a later pass due, even without new records.
     first_tombstone: Option<u64>,
     /// The longest time that one merged chunk may span.
@@ -148,6 +157,11 @@ fn unpack(message: &Message) -> Result<Unpacked, PassError> {
     Unpacked::of(&message.body).map_err(PassError::Decompression)
 }
 
+fn check_growth(chunk: ClosedChunk, rewritten_bytes: usize) -> Result<(), PassError> {
+    let fits = rewritten_bytes <= MAX_REWRITTEN_BYTES.max(chunk.bytes as usize + MAX_GROWTH_BYTES);
+    if fits { Ok(()) } else { Err(PassError::Growing { first: chunk.first }) }
+}
+
 /// Passes the key and the offset of each record that has a key to `visit`.
 fn visit_keys(messages: &[StreamMessage], topic: &str, mut visit: impl FnMut(&[u8], u64)) -> Result<(), PassError> {
     let mut note = |key: Option<&[u8]>, offset: u64| key.into_iter().for_each(|key| visit(key, offset));
@@ -176,7 +190,7 @@ impl Pass {
         let is_ripe = |chunk: &ClosedChunk| chunk.last_ms <= newest_ms && chunk.end <= stream.stable_offset();
         // Kafka calls the part of a log dirty that no pass has covered.
         let dirty = || stream.closed_chunks(clean_end).take_while(is_ripe);
-        let horizon = stream.cleaned().end_at(before("delete.retention.ms"));
+        let horizon = stream.cleaned().end_at(before("delete.retention.ms")).min(stream.last_write_offset());
         // A pass reads the whole stream, so it waits until enough is dirty, or a record has waited too long.
         let is_worth_it = |oldest: Payload| {
             let bytes = |chunk: ClosedChunk| f64::from(chunk.bytes);
@@ -206,6 +220,7 @@ impl Pass {
             end,
             mapped: clean_end,
             horizon,
+            stable_offset: stream.stable_offset(),
             first_tombstone: None,
             max_run_ms: stream.rules().max_age_ms.map_or(u64::MAX, |age_ms| age_ms / CHUNKS_PER_LIMIT),
             aborted: HiddenBatches::default(),
@@ -280,7 +295,7 @@ impl Pass {
         if self.phase == Phase::Mapping { self.map(&messages) } else { self.mark(chunk, &messages) }
     }
 
-    /// Whether a batch neither survives nor replaces anything.
+    /// Whether a batch has no records for applications, and so replaces nothing.
     fn is_void(&self, one: &StreamMessage) -> bool {
         planted_bug!(AbortedCompacted if self.phase == Phase::Mapping => return false);
         one.message.is_marker() || self.aborted.has(one)
@@ -347,8 +362,9 @@ impl Pass {
         let marks = &mut replaced.iter();
         for one in messages {
             if self.is_void(&one) {
-                has_changed = true;
-                survivors.add_message(one, false);
+                let is_final_marker = one.message.is_marker() && one.end() == self.stable_offset;
+                has_changed |= !is_final_marker;
+                survivors.add_message(one, is_final_marker);
             } else if one.message.batch().is_some() {
                 let batch = unpack(&one.message)?;
                 let offset = |delta: u32| one.offset + u64::from(delta);
@@ -363,13 +379,11 @@ impl Pass {
                 has_changed |= !survives;
                 survivors.add_message(one, survives);
             }
-            // The producer may have compressed far better than this crate does, and the result must fit into a command.
-            if survivors.bytes() > chunk.bytes as usize + 2 * MAX_BATCH_BYTES {
-                return Err(PassError::Growing { first: chunk.first });
-            }
+            check_growth(chunk, survivors.bytes())?;
         }
         let messages = survivors.finish(chunk.end);
         let bytes = messages.iter().map(|one| stored_size(&one.message) as usize).sum();
+        check_growth(chunk, bytes)?;
         let next = Run { chunks: vec![chunk], messages, bytes, has_changed };
         if !self.run.takes(&next, chunk, self.max_run_ms) {
             self.ready = self.end_run();

@@ -50,6 +50,27 @@ impl<P: Wire> Wire for OfTopic<P> {
     }
 }
 
+/// The same in the versions that name a topic by its id (KIP-516). The name is not on the wire.
+#[derive(Clone, Debug)]
+pub struct OfTopicId<P> {
+    pub id: TopicId,
+    pub topic: OfTopic<P>,
+}
+
+impl<P: Wire> Wire for OfTopicId<P> {
+    fn read(input: &mut Reader) -> Result<Self, Malformed> {
+        let (id, partitions) = (Wire::read(input)?, Wire::read(input)?);
+        input.skip_tags()?;
+        Ok(OfTopicId { id, topic: OfTopic { name: String::new(), partitions } })
+    }
+
+    fn write(&self, out: &mut Writer) {
+        self.id.write(out);
+        self.topic.partitions.write(out);
+        out.no_tags();
+    }
+}
+
 /// Converts what each partition has, in order. `convert` also gets the topic's name.
 pub fn map_partitions<P, R>(topics: Vec<OfTopic<P>>, mut convert: impl FnMut(&str, P) -> R) -> Vec<OfTopic<R>> {
     let mut converted = Vec::with_capacity(topics.len());

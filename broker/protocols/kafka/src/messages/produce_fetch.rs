@@ -1,6 +1,6 @@
 //! The types for the Kafka requests and responses that write and read partitions, such as Produce and Fetch.
 
-use super::OfTopic;
+use super::{OfTopic, OfTopicId};
 use crate::Code;
 use crate::codec::{Batches, structures};
 
@@ -28,14 +28,18 @@ structures! {
     /// belong to incremental fetches (KIP-227).
     FetchRequest {
         replica: i32 = -1, max_wait_ms: i32, min_bytes: i32, max_bytes: i32, isolation: i8, session: i32 [7..],
-        session_epoch: i32 [7..] = -1, topics: Vec<OfTopic<ToFetch>>, forgotten: Vec<OfTopic<i32>> [7..],
-        rack: String [11..],
+        session_epoch: i32 [7..] = -1, topics: Vec<OfTopic<ToFetch>> [0..=12],
+        topics_by_id: Vec<OfTopicId<ToFetch>> [13..], forgotten: Vec<OfTopic<i32>> [7..=12],
+        forgotten_by_id: Vec<OfTopicId<i32>> [13..], rack: String [11..],
     }
     ToFetch {
         index: i32, leader_epoch: i32 [9..] = -1, offset: i64, last_epoch: i32 [12..] = -1, log_start: i64 [5..] = -1,
         max_bytes: i32,
     }
-    FetchResponse { throttle_ms: i32, code: Code [7..], session: i32 [7..], topics: Vec<OfTopic<Fetched>> }
+    FetchResponse {
+        throttle_ms: i32, code: Code [7..], session: i32 [7..], topics: Vec<OfTopic<Fetched>> [0..=12],
+        topics_by_id: Vec<OfTopicId<Fetched>> [13..],
+    }
     /// `aborted` is always empty: a `read_committed` fetch gets no aborted batches that it would have to skip.
     /// `end` is Kafka's high watermark, and `stable_end` its last stable offset.
     Fetched {

@@ -28,4 +28,6 @@ pub use builder::Builder;
 pub use compression::Compression;
 pub use keyless_records::{KeylessRecords, MAX_NAMED_RECORDS};
 pub use record_reader::{Record, RecordHeader, Records, Unpacked};
-pub use validation::{Checked, CheckedProduce, MAX_BATCH_BYTES, ProduceCheck, Verified};
+pub use validation::{
+    BatchLimits, Checked, CheckedProduce, DEFAULT_UNPACKED_BYTES, MAX_UNPACKED_BYTES, ProduceCheck, Verified,
+};

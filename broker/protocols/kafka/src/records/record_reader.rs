@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use bytes::Bytes;
 use holdfast_machines::queue::BatchHeader;
 
-use super::{Compression, MAX_BATCH_BYTES};
+use super::{Compression, MAX_UNPACKED_BYTES};
 
 /// A batch whose records are decompressed.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ impl Unpacked {
     /// # Errors
     /// The batch is damaged.
     pub fn of(batch: &Bytes) -> io::Result<Unpacked> {
-        Unpacked::within(batch, 4 * MAX_BATCH_BYTES)
+        Unpacked::within(batch, 4 * MAX_UNPACKED_BYTES)
     }
 
     pub(super) fn within(batch: &Bytes, max_bytes: usize) -> io::Result<Unpacked> {

@@ -1,8 +1,9 @@
 //! Validates the record batches of a Produce request, so that the rest of the broker can trust their headers.
 
+use std::collections::VecDeque;
 use std::io::ErrorKind;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::queue::BatchHeader;
 
@@ -13,8 +14,11 @@ use crate::codec::Placed;
 use crate::messages::{OfTopic, ProduceRequest, map_partitions};
 use crate::{Code, Failure};
 
-/// The most bytes of a batch, and of a request, after decompression.
-pub const MAX_BATCH_BYTES: usize = 16 << 20;
+/// The most bytes of a batch after decompression, unless its topic's `max.message.bytes` is higher.
+pub const DEFAULT_UNPACKED_BYTES: usize = 16 << 20;
+/// The same for any topic.
+pub const MAX_UNPACKED_BYTES: usize = 64 << 20;
+/// The same for a whole request.
 const MAX_REQUEST_BYTES: usize = 256 << 20;
 /// What starting a decompressor counts at least.
 const MIN_UNPACKED_BYTES: usize = 16 << 10;
@@ -22,6 +26,20 @@ const MIN_UNPACKED_BYTES: usize = 16 << 10;
 const QUICK_BYTES: usize = 2 << 20;
 /// A header of two bytes takes 32 while its record is rewritten.
 const MAX_REWRITTEN_HEADERS: usize = 100_000;
+
+/// How large one partition's batch may be.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchLimits {
+    /// As the producer has sent it. The member's memory sets this limit.
+    pub received_bytes: usize,
+    pub unpacked_bytes: usize,
+}
+
+impl Default for BatchLimits {
+    fn default() -> BatchLimits {
+        BatchLimits { received_bytes: usize::MAX, unpacked_bytes: DEFAULT_UNPACKED_BYTES }
+    }
+}
 
 /// The result for one partition. The others of its request do not depend on it.
 #[derive(Debug)]
@@ -64,6 +82,8 @@ pub struct ProduceCheck {
     request: CheckedProduce,
     topic: usize,
     partition: usize,
+    /// For each batch that is still to be checked, in their order.
+    limits: VecDeque<BatchLimits>,
     /// How many more bytes may be decompressed.
     budget: usize,
     /// How many more runs of records without keys may be noted.
@@ -72,13 +92,21 @@ pub struct ProduceCheck {
 
 impl ProduceRequest {
     /// The records of a partition for which `permit` fails are never read.
-    pub fn begin_check(self, version: i16, mut permit: impl FnMut(&str, i32) -> Result<(), Code>) -> ProduceCheck {
+    pub fn begin_check(
+        self,
+        version: i16,
+        mut permit: impl FnMut(&str, i32) -> Result<BatchLimits, Code>,
+    ) -> ProduceCheck {
+        let mut limits = VecDeque::new();
         let topics = map_partitions(self.topics, |topic, partition| {
             let batch = match &partition.batches.0[..] {
                 // Earlier versions carry the message formats 0 and 1.
                 _ if version < 3 => Err(Code::UNSUPPORTED_VERSION.into()),
                 _ if !(-1..=1).contains(&self.acks) => Err(Code::INVALID_REQUIRED_ACKS.into()),
-                [Placed { batch, .. }] => permit(topic, partition.index).map(|()| batch.clone()).map_err(Failure::from),
+                [Placed { batch, .. }] => permit(topic, partition.index).map_err(Failure::from).map(|allowed| {
+                    limits.push_back(allowed);
+                    batch.clone()
+                }),
                 _ => Err(Code::INVALID_RECORD.because("a request needs exactly one batch for each partition")),
             };
             let header = partition.batches.0.first().and_then(|first| BatchHeader::of(&first.batch));
@@ -86,7 +114,14 @@ impl ProduceRequest {
         });
         let transactional_id = self.transactional_id.filter(|id| !id.is_empty());
         let request = CheckedProduce { transactional_id, acks: self.acks, timeout_ms: self.timeout_ms, topics };
-        ProduceCheck { request, topic: 0, partition: 0, budget: MAX_REQUEST_BYTES, spare_runs: MAX_NAMED_RECORDS }
+        ProduceCheck {
+            request,
+            topic: 0,
+            partition: 0,
+            limits,
+            budget: MAX_REQUEST_BYTES,
+            spare_runs: MAX_NAMED_RECORDS,
+        }
     }
 }
 
@@ -106,7 +141,9 @@ impl ProduceCheck {
                     return false;
                 }
                 if let Ok(unchecked) = batch {
-                    *batch = check(unchecked, &mut self.budget, |position| keyless.add(position, &mut self.spare_runs));
+                    let limits = self.limits.pop_front().unwrap_or_default();
+                    let note_keyless = |position| keyless.add(position, &mut self.spare_runs);
+                    *batch = check(unchecked, limits, &mut self.budget, note_keyless);
                 }
                 self.partition += 1;
             }
@@ -122,11 +159,19 @@ impl ProduceCheck {
 }
 
 /// The checks that need no decompression.
-fn checked_header(batch: &Bytes) -> Result<BatchHeader, Failure> {
+fn checked_header(batch: &Bytes, limits: BatchLimits) -> Result<BatchHeader, Failure> {
     // Byte 16 is the format's number in all formats.
     let Some(header) = BatchHeader::of(batch).filter(|_| batch[16] == 2) else {
         return invalid("only record batches of format 2 are supported");
     };
+    // Of such a batch, only the header was kept.
+    let claimed_bytes = 12 + (&batch[8..]).get_u32() as usize;
+    if claimed_bytes > limits.received_bytes {
+        return Err(Code::MESSAGE_TOO_LARGE.because(format!(
+            "the batch has {claimed_bytes} bytes, and this member has memory for {}: send smaller ones, or add memory",
+            limits.received_bytes
+        )));
+    }
     let (size, crc) = (batch.len() as u32 - 12, crc32c::crc32c(&batch[CHECKED_FROM..]));
     if batch[8..12] != size.to_be_bytes() || batch[17..CHECKED_FROM] != crc.to_be_bytes() {
         return Err(Code::CORRUPT_MESSAGE.because("the batch has a wrong size or checksum"));
@@ -150,9 +195,14 @@ fn invalid<T>(why: &str) -> Result<T, Failure> {
 }
 
 /// Reads every record. A stream assigns offsets by the header alone, and a malformed record would stop all consumers.
-fn check(batch: &Bytes, budget: &mut usize, mut note_keyless: impl FnMut(u32)) -> Result<Bytes, Failure> {
-    let header = checked_header(batch)?;
-    let unpacked = unpack(batch, budget)?;
+fn check(
+    batch: &Bytes,
+    limits: BatchLimits,
+    budget: &mut usize,
+    mut note_keyless: impl FnMut(u32),
+) -> Result<Bytes, Failure> {
+    let header = checked_header(batch, limits)?;
+    let unpacked = unpack(batch, limits, budget)?;
     let (mut records, mut count, mut max_timestamp) = (unpacked.records(), 0, i64::MIN);
     let mut names_a_user = false;
     for record in records.by_ref() {
@@ -198,16 +248,17 @@ fn without_user_ids(batch: &Unpacked) -> Bytes {
 }
 
 /// Decompresses within the request's budget. A failure costs all that it was allowed, since it may have done that work.
-fn unpack(batch: &Bytes, budget: &mut usize) -> Result<Unpacked, Failure> {
-    let max_bytes = MAX_BATCH_BYTES.min(*budget);
+fn unpack(batch: &Bytes, limits: BatchLimits, budget: &mut usize) -> Result<Unpacked, Failure> {
+    let max_bytes = limits.unpacked_bytes.min(*budget);
     let unpacked =
         if max_bytes == 0 { Err(ErrorKind::FileTooLarge.into()) } else { Unpacked::within(batch, max_bytes) };
     let min = if is_compressed(batch) { MIN_UNPACKED_BYTES } else { 0 };
     *budget = budget.saturating_sub(unpacked.as_ref().map_or(max_bytes, |it| it.bytes.len().max(min)));
     unpacked.map_err(|error| match error.kind() {
-        ErrorKind::FileTooLarge => {
-            Code::MESSAGE_TOO_LARGE.because("uncompressed, a batch may have 16 MiB and a request 256 MiB")
-        }
+        ErrorKind::FileTooLarge => Code::MESSAGE_TOO_LARGE.because(format!(
+            "uncompressed, a batch of this topic may have {} MiB and a request 256 MiB",
+            limits.unpacked_bytes >> 20
+        )),
         ErrorKind::Unsupported => Code::UNSUPPORTED_COMPRESSION_TYPE.into(),
         _ => Code::INVALID_RECORD.because(format!("the batch cannot be decompressed: {error}")),
     })

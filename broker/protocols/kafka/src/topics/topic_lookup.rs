@@ -38,6 +38,17 @@ pub fn topic_of(meta: &MetaMachine, stream: QueueId) -> Option<&str> {
     Some(info.kafka_topic().unwrap_or(bound))
 }
 
+/// The upper half of the ids of all topics that ever have this name.
+fn hash_of(name: &str) -> u64 {
+    SipHasher13::new().hash(name.as_bytes()) >> 1
+}
+
+/// Each name once for each of its partitions.
+fn topic_names<'a>(meta: &'a MetaMachine, vhost: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let streams = meta.vhost(vhost).into_iter().flat_map(|vhost| vhost.queues.values());
+    streams.filter_map(|stream| topic_of(meta, *stream))
+}
+
 impl Topic {
     /// Walks the bindings of a super stream. Requests use [`Catalog::topic`], which keeps the result.
     pub fn find(meta: &MetaMachine, vhost: &str, name: &str) -> Option<Topic> {
@@ -63,7 +74,7 @@ impl Topic {
 
     /// A topic that is deleted and created again gets another id. Its text never starts with a dash, like an option.
     pub fn id(&self) -> TopicId {
-        u128::from(SipHasher13::new().hash(self.name.as_bytes()) >> 1) << 64 | u128::from(self.first.0)
+        u128::from(hash_of(&self.name)) << 64 | u128::from(self.first.0)
     }
 
     pub fn partition(&self, index: i32) -> Option<QueueId> {
@@ -77,12 +88,16 @@ impl Topic {
 
 /// The topics that were looked up, by virtual host and name. It must be replaced whenever the metadata change.
 #[derive(Default)]
-pub struct Catalog(RefCell<BTreeMap<String, BTreeMap<String, Arc<Topic>>>>);
+pub struct Catalog {
+    topics: RefCell<BTreeMap<String, BTreeMap<String, Arc<Topic>>>>,
+    /// By virtual host and [`hash_of`]. It is filled only when a client uses an id that no topic has.
+    names: RefCell<BTreeMap<String, BTreeMap<u64, String>>>,
+}
 
 impl Catalog {
     /// Misses are not kept, so a client cannot grow the catalog by asking for unknown names.
     pub fn topic(&self, meta: &MetaMachine, vhost: &str, name: &str) -> Option<Arc<Topic>> {
-        let mut known = self.0.borrow_mut();
+        let mut known = self.topics.borrow_mut();
         if let Some(topic) = known.get(vhost).and_then(|topics| topics.get(name)) {
             return Some(topic.clone());
         }
@@ -90,18 +105,30 @@ impl Catalog {
         known.entry(vhost.to_owned()).or_default().insert(name.to_owned(), topic.clone());
         Some(topic)
     }
+
+    fn name_with_hash(&self, meta: &MetaMachine, vhost: &str, hash: u64) -> Option<String> {
+        let all = || topic_names(meta, vhost).map(|name| (hash_of(name), name.to_owned())).collect();
+        self.names.borrow_mut().entry(vhost.to_owned()).or_insert_with(all).get(&hash).cloned()
+    }
 }
 
 impl View<'_> {
     /// The topics that the client sees.
     pub fn topics(&self) -> impl Iterator<Item = Arc<Topic>> {
-        let streams = self.meta.vhost(self.vhost).into_iter().flat_map(|vhost| vhost.queues.values());
-        let names: BTreeSet<&str> = streams.filter_map(|stream| topic_of(self.meta, *stream)).collect();
+        let names: BTreeSet<&str> = topic_names(self.meta, self.vhost).collect();
         names.into_iter().filter(|name| self.sees(name)).filter_map(|name| self.topic(name))
     }
 
     /// The lower half of an id is the first stream's, so no index of ids is needed.
     pub(super) fn topic_by_id(&self, id: TopicId) -> Option<Arc<Topic>> {
         self.topic(topic_of(self.meta, QueueId(id as u64))?).filter(|topic| topic.id() == id && self.sees(&topic.name))
+    }
+
+    /// The name under which a Fetch reads the topic with this id, if the client sees it. The id of an earlier topic of
+    /// that name counts too. A restore or a repair changes the id, and franz-go would never ask for the new one.
+    pub fn name_to_fetch(&self, id: TopicId) -> Option<String> {
+        let earlier =
+            || self.catalog.name_with_hash(self.meta, self.vhost, (id >> 64) as u64).filter(|it| self.sees(it));
+        self.topic_by_id(id).map(|topic| topic.name.clone()).or_else(earlier)
     }
 }

@@ -5,7 +5,7 @@ use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{OfTopic, ProduceRequest, ToProduce};
 use holdfast_kafka::records::amqp_conversion::{AsRecord, Audience, message_of};
-use holdfast_kafka::records::{Builder, Compression, MAX_BATCH_BYTES, RecordHeader, Unpacked};
+use holdfast_kafka::records::{BatchLimits, Builder, Compression, DEFAULT_UNPACKED_BYTES, RecordHeader, Unpacked};
 
 fn batch(value: Option<&[u8]>, compression: Compression) -> Bytes {
     let mut builder = Builder::default();
@@ -17,7 +17,7 @@ fn check(batch: Bytes) -> Result<Bytes, Code> {
     let partitions = vec![ToProduce { index: 0, batches: Batches(vec![Placed { offset: 0, batch }]) }];
     let request = ProduceRequest { topics: vec![OfTopic { name: "t".into(), partitions }], ..Default::default() };
     request
-        .begin_check(9, |_, _| Ok(()))
+        .begin_check(9, |_, _| Ok(BatchLimits::default()))
         .finish()
         .topics
         .remove(0)
@@ -48,7 +48,7 @@ fn a_damaged_batch_is_rejected_or_readable_even_with_a_true_checksum() {
 
 #[test]
 fn a_small_batch_that_expands_too_far_is_rejected() {
-    let value = vec![0_u8; MAX_BATCH_BYTES];
+    let value = vec![0_u8; DEFAULT_UNPACKED_BYTES];
     assert_eq!(check(batch(Some(&value), Compression::Zstd)), Err(Code::MESSAGE_TOO_LARGE));
 }
 

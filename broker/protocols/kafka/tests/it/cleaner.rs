@@ -34,6 +34,7 @@ struct Topic {
     entries: Vec<Bytes>,
     now_ms: u64,
     produced: Vec<Record>,
+    last_batch_offset: usize,
     random: u64,
     peak_memory_bytes: usize,
 }
@@ -76,6 +77,7 @@ impl Topic {
             let message = Message::of_batch(builder.finish(Compression::None));
             self.apply(QueueCommand::Produce { queue: QUEUE, message });
             self.apply(QueueCommand::CloseChunk { queue: QUEUE });
+            self.last_batch_offset = self.produced.len();
             self.produced.extend(chunk);
         }
     }
@@ -126,6 +128,7 @@ impl Topic {
 
     /// The offsets of the records without a key, and of each key's last one unless that is an expired tombstone.
     fn survivors(&self, horizon: usize) -> Vec<usize> {
+        let horizon = horizon.min(self.last_batch_offset);
         let last: BTreeMap<_, _> = self.produced.iter().enumerate().map(|(at, it)| (it.key, at)).collect();
         let survives = |at: &usize| {
             let Record { key, has_value } = self.produced[*at];
@@ -209,4 +212,19 @@ fn an_expired_tombstone_costs_only_its_own_chunk() {
         topic.written_bytes() - before
     });
     assert!(many < 2 * few, "{many} bytes, against {few}");
+}
+
+#[test]
+fn a_final_tombstone_erases_older_values_and_stays_until_another_record_follows() {
+    let mut topic = Topic::with(&[("min.cleanable.dirty.ratio", "0")]);
+    topic.produce([value(0), value(1)]);
+    topic.produce([Record { key: Some(0), has_value: false }]);
+    for _ in 0..2 {
+        topic.compact(100);
+        assert_eq!(topic.offsets(), [1, 2]);
+        topic.now_ms += 2 * DAY_MS;
+    }
+    topic.produce([value(2)]);
+    topic.compact(100);
+    assert_eq!(topic.offsets(), [1, 3]);
 }

@@ -5,7 +5,7 @@ use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::frames::Frames;
 use holdfast_kafka::messages::*;
-use holdfast_kafka::records::{Builder, Compression};
+use holdfast_kafka::records::{BatchLimits, Builder, Compression};
 use holdfast_kafka::supported_apis::{Header, Request, Response};
 
 /// A request as the broker reads it from a client of this version.
@@ -118,8 +118,83 @@ fn produce_is_checked() {
         let topics = vec![OfTopic { name: "t".into(), partitions: vec![ToProduce { index: 0, batches }] }];
         let request = Request::Produce(ProduceRequest { acks, topics, ..Default::default() });
         let (_, Request::Produce(request)) = sent(&request, version) else { panic!("{what}") };
-        let result = request.begin_check(version, |_, _| Ok(())).finish().topics.remove(0).partitions.remove(0).batch;
+        let result = request
+            .begin_check(version, |_, _| Ok(BatchLimits::default()))
+            .finish()
+            .topics
+            .remove(0)
+            .partitions
+            .remove(0)
+            .batch;
         let expected = if code == Code::NONE { Ok(good.clone()) } else { Err(code) };
         assert_eq!(result.map(Vec::from).map_err(|it| it.code), expected, "{what}");
+    }
+}
+
+#[test]
+fn fetch_by_id_is_advertised_once_all_members_accept_it() {
+    use holdfast_machines::MachineVersion;
+    for (cluster, highest) in [(MachineVersion(12), 12), (MachineVersion::FETCH_BY_ID, 13)] {
+        let (header, _) = Request::decode(frame(18, 0, b"")).unwrap();
+        let Response::ApiVersions(response) = header.api_versions(cluster) else { panic!("another response") };
+        assert_eq!(response.apis.iter().find(|api| api.key == 1).unwrap().highest, highest);
+    }
+}
+
+#[test]
+fn a_batch_that_cannot_fit_into_memory_is_skipped_and_rejected_alone() {
+    const MAX_BYTES: usize = 100_000;
+    let partition = |(index, value_bytes): (i32, usize)| {
+        let mut builder = Builder::default();
+        builder.push(1, None, Some(&vec![7; value_bytes]), &[]);
+        ToProduce { index, batches: Batches(vec![Placed { offset: 0, batch: builder.finish(Compression::None) }]) }
+    };
+    let topic = |name: String, sizes: &[usize]| OfTopic {
+        name,
+        partitions: (0..).zip(sizes.iter().copied()).map(partition).collect(),
+    };
+    let topics = vec![
+        topic("a".into(), &[60_000, 3_000_000, 10]),
+        // This name lies across two portions.
+        topic("b".repeat(30_000), &[]),
+        topic("c".into(), &[MAX_BYTES, 20]),
+    ];
+    let request =
+        Request::Produce(ProduceRequest { transactional_id: Some("id".into()), topics, ..Default::default() });
+    for (version, piece_bytes) in [(3, 1_000), (8, 70_001), (9, 7), (12, usize::MAX)] {
+        let one = request.encode(&Header { version, ..request.header(7) });
+        let (mut frames, mut found) = (Frames::default(), Vec::new());
+        for piece in [one.clone(), one].concat().chunks(piece_bytes) {
+            frames.push(Bytes::copy_from_slice(piece));
+            found.extend(std::iter::from_fn(|| {
+                frames.skip_batches_above(MAX_BYTES);
+                frames.pop()
+            }));
+            assert!(frames.buffered_bytes() < 200_000, "version {version}");
+        }
+        assert_eq!((found.len(), frames.buffered_bytes()), (2, 0));
+        for frame in found {
+            let Ok((_, Request::Produce(request))) = Request::decode(frame) else { panic!("version {version}") };
+            let limits = BatchLimits { received_bytes: MAX_BYTES, ..Default::default() };
+            let checked = request.begin_check(version, |_, _| Ok(limits)).finish();
+            let partitions = checked.topics.into_iter().flat_map(|it| it.partitions);
+            let codes: Vec<_> = partitions.map(|it| (it.index, it.batch.err().map(|it| it.code))).collect();
+            let too_large = Some(Code::MESSAGE_TOO_LARGE);
+            assert_eq!(codes, [(0, None), (1, too_large), (2, None), (0, too_large), (1, None)]);
+        }
+    }
+}
+
+#[test]
+fn an_oversized_request_that_is_malformed_still_ends_where_its_frame_does() {
+    for filler in [0, 1, 0x7f, 0xff] {
+        for version in [3, 9] {
+            let request = frame(0, version, &vec![filler; 300_000]);
+            let mut frames = Frames::default();
+            frames.push([&(request.len() as u32).to_be_bytes(), &request[..], b"\0\0\0\x01z"].concat().into());
+            frames.skip_batches_above(1_000);
+            assert!(frames.pop().is_some());
+            assert_eq!(frames.pop().unwrap(), &b"z"[..]);
+        }
     }
 }

@@ -5,6 +5,7 @@
 use holdfast_kafka::messages::{FetchRequest, ListOffsetsRequest, ToFetch, ToList};
 use holdfast_kafka::records::Unpacked;
 use holdfast_kafka::supported_apis::{Request, Response};
+use holdfast_machines::queue::BatchHeader;
 
 use super::{Client, DELETE_RETENTION_MS, Stop, call, check, only};
 use crate::Violation;
@@ -64,7 +65,7 @@ impl Position {
         check(fetched.code, &format!("Fetch at {} of {:?}", self.next, self.partition))?;
         for placed in &fetched.batches.0 {
             let batch = Unpacked::of(&placed.batch).map_err(|error| Stop::Broken(error.to_string()))?;
-            for it in batch.records() {
+            for it in batch.records().filter(|_| batch.header.attributes & BatchHeader::CONTROL == 0) {
                 let (offset, key) = (placed.offset + u64::from(it.offset_delta), it.key.map_or(0, |key| key[0]));
                 let record = Record {
                     producer: (it.timestamp >> 32) as u32,

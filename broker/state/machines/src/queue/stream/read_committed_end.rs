@@ -72,6 +72,11 @@ impl Stream {
         self.tail.committed.unwrap_or(LastWrite { first: self.last_entry.1, end: self.next })
     }
 
+    /// The first offset of the last committed records that were written together.
+    pub fn last_write_offset(&self) -> u64 {
+        self.last_committed().first
+    }
+
     fn committed_end(&self) -> u64 {
         if self.tail.committed.is_some() || !self.has_had_transactions() {
             return self.last_committed().end;
