@@ -104,7 +104,10 @@ class Records(Case):
     def test_compaction_keeps_last_values_at_their_offsets(self) -> None:
         self.create(cleanup_policy="compact", segment_ms="100", min_cleanable_dirty_ratio="0", delete_retention_ms="100")
         self.produce([*numbered(3) * 50, {"key": "k1", "value": None}], compression_type="lz4")
-        until("compaction", lambda: [(it.offset(), it.key()) for it in self.read()] == [(147, b"k0"), (149, b"k2")])
+        until("compaction", lambda: [it.offset() for it in self.read()] == [147, 149, 150])
+        # The tombstone stays only while it is the last record.
+        self.produce([{"key": "k3", "value": "v"}])
+        until("its removal", lambda: [(it.offset(), it.key()) for it in self.read()] == [(147, b"k0"), (149, b"k2"), (151, b"k3")])
         self.assertEqual([it.headers["x-stream-offset"] for _, it, _ in self.amqp(2)], [147, 149])
         with self.fails("INVALID_RECORD"):
             self.produce([{"value": "no key"}])
