@@ -72,13 +72,13 @@ impl RepackingSpace {
 
     /// What may be proposed in one [`INTERVAL`], by the group's fullest replica. Nothing if a live one has not reported.
     ///
-    /// Repacking must not raise the disk alarm, which also ends backups. In a shortage, it may use half of the limit.
+    /// Repacking must not raise the disk alarm, which also ends backups. In a shortage, it may use half of the limit on
+    /// all replicas. Otherwise one that is just short of its own alarm would keep that of another for ever.
     pub(super) fn allowed_bytes(&self, group: RaftGroupId, cluster: &Cluster) -> u64 {
         let (live, volumes) = (cluster.member_view().live_members(), cluster.volumes.by_member());
+        let has_shortage = self.urgency(group, cluster) == Urgency::Shortage;
         let spare = members_of(group, cluster).map(|member| match volumes.get(&member) {
-            Some(volume) if self.shortages.contains_key(&member) => {
-                volume.free_bytes.saturating_sub(volume.limit_bytes / 2)
-            }
+            Some(volume) if has_shortage => volume.free_bytes.saturating_sub(volume.limit_bytes / 2),
             Some(volume) => volume.free_bytes.saturating_sub(volume.limit_bytes / 2 * 3),
             None if live.contains(&member) && !cluster.volumes.has_report_of(member) => 0,
             None => u64::MAX,

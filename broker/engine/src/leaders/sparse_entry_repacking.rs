@@ -135,12 +135,11 @@ impl Repacker {
     fn look_at(&mut self, group: RaftGroupId, cluster: &Cluster, cx: &Cx) -> Option<Pass> {
         let (machine, compacted) = (repackable(group, cluster, cx)?, cluster.replicas.hosts()?.compacted_log(group)?);
         let overhead_bytes = self.watched.get(&group).map_or(0, |it| it.overhead_bytes).max(SURVIVOR_OVERHEAD_BYTES);
-        let usage = Usage {
-            stored_bytes: compacted.kept_bytes,
-            live_bytes: machine.live_bytes(overhead_bytes),
-            urgency: self.space.urgency(group, cluster),
-        };
-        let is_due = cx.config.repacking.is_eager || usage.is_sparse() && usage.stored_bytes >= MIN_STORED_BYTES;
+        let urgency = self.space.urgency(group, cluster);
+        // The live messages include those of the tail, which would hide as much garbage as the urgent thresholds allow.
+        let stored_bytes = compacted.kept_bytes + if urgency == Urgency::Low { 0 } else { compacted.tail_bytes };
+        let usage = Usage { stored_bytes, live_bytes: machine.live_bytes(overhead_bytes), urgency };
+        let is_due = cx.config.repacking.is_eager || usage.is_sparse() && compacted.kept_bytes >= MIN_STORED_BYTES;
         if !is_due {
             let watched = self.watched.get_mut(&group)?;
             (watched.sparse_up_to, watched.resume_at) = (None, 0);

@@ -145,3 +145,12 @@ fn a_nearly_full_volume_is_repacked_before_its_alarm() {
         assert_eq!(cluster.member(0).metrics().repacked_bytes > 0, repacks, "{free_mib} MiB are free");
     }
 }
+
+#[test]
+fn a_replica_that_is_close_to_its_alarm_does_not_keep_that_of_another() {
+    let mut cluster = Cluster::ready(3);
+    leave_survivors(&mut cluster, 0..3);
+    report_space(&mut cluster, 0, 3, true);
+    report_space(&mut cluster, 1, 5, false);
+    expect_repacked(&mut cluster, 3);
+}

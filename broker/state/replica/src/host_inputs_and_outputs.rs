@@ -322,4 +322,6 @@ pub struct CompactedLog {
     pub up_to: u64,
     /// The size of the payloads that are kept for their live messages.
     pub kept_bytes: u64,
+    /// The size of the entries after `up_to`.
+    pub tail_bytes: u64,
 }

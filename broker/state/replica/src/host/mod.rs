@@ -239,7 +239,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
     pub fn compacted_log(&self, group: RaftGroupId) -> Option<CompactedLog> {
         let log = self.running(group)?.log();
-        Some(CompactedLog { up_to: log.prefix().index, kept_bytes: log.body_bytes() })
+        Some(CompactedLog { up_to: log.prefix().index, kept_bytes: log.body_bytes(), tail_bytes: log.bytes() })
     }
 
     /// Tells whether this member leads the group and has applied the first entry of its term.
