@@ -34,6 +34,7 @@ use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::dispatch::resume_throttled_connections::tick_quotas;
 use crate::cluster::Cluster;
 use crate::cluster::member_identity::{Identity, IdentityError, MemberUuid};
+use crate::cluster::membership::configured_compatibility::CompatibilityRecorder;
 use crate::cluster::membership::local_identity::AfterIdentity;
 use crate::cluster::metadata::freshness_leases::LEASE;
 use crate::cluster::replicas::worker_sharding::Hosts;
@@ -464,7 +465,7 @@ impl Member {
             self.backup_recovery.backup.drive_barrier(&mut self.cluster, &mut self.cx);
             self.backup_recovery.backup.drive_sealing(&mut self.cluster, &mut self.cx);
             self.backup_recovery.archive.tick(&mut self.cluster, &mut self.cx);
-            self.cluster.record_compatibility(&self.cx);
+            CompatibilityRecorder::tick(&mut self.cluster, &self.cx);
             self.cluster.check_ready(&mut self.cx);
             self.cluster.readiness.catch_up.tick(&self.cluster.replicas, &mut self.cx);
             self.tick_shutdown();

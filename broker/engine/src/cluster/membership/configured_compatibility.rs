@@ -23,21 +23,23 @@ impl Cluster {
     pub(crate) fn rabbitmq_behaviour(&self) -> RabbitmqBehaviour {
         self.rabbitmq_compatibility().behaviour()
     }
+}
 
+impl CompatibilityRecorder {
     /// False while the machine version is too old. It rises only once all members are ready.
-    pub(super) fn must_record_compatibility(&self, cx: &Cx) -> bool {
-        self.metadata().is_some_and(|meta| {
+    pub(super) fn must_record(cluster: &Cluster, cx: &Cx) -> bool {
+        cluster.metadata().is_some_and(|meta| {
             meta.version() >= MachineVersion::RABBITMQ_COMPATIBILITY
-                && meta.compatibility_configured_by(self.me()) != cx.config.rabbitmq_compatibility
+                && meta.compatibility_configured_by(cluster.me()) != cx.config.rabbitmq_compatibility
         })
     }
 
-    pub(crate) fn record_compatibility(&mut self, cx: &Cx) {
-        let is_due = cx.now >= self.readiness.compatibility.next_request;
-        if is_due && self.must_record_compatibility(cx) && self.registered() && self.lease_fresh(cx) {
-            self.readiness.compatibility.next_request = cx.now + ASK_AGAIN;
-            let (member, value) = (self.me(), cx.config.rabbitmq_compatibility);
-            self.ask_metadata(MetaCommand::RecordCompatibility { member, value }, Waiter::Nobody);
+    pub(crate) fn tick(cluster: &mut Cluster, cx: &Cx) {
+        let is_due = cx.now >= cluster.readiness.compatibility.next_request;
+        if is_due && Self::must_record(cluster, cx) && cluster.registered() && cluster.lease_fresh(cx) {
+            cluster.readiness.compatibility.next_request = cx.now + ASK_AGAIN;
+            let (member, value) = (cluster.me(), cx.config.rabbitmq_compatibility);
+            cluster.ask_metadata(MetaCommand::RecordCompatibility { member, value }, Waiter::Nobody);
         }
     }
 }

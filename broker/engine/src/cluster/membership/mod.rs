@@ -12,7 +12,7 @@
 
 pub(crate) mod admit_and_declare_dead;
 pub(crate) mod bootstrap_and_join;
-mod configured_compatibility;
+pub(crate) mod configured_compatibility;
 pub(super) mod forced_recovery_fencing;
 pub(crate) mod local_identity;
 pub(crate) mod member_list;

@@ -55,7 +55,7 @@ impl Cluster {
             return;
         };
         self.readiness.ready_at.retain(|group, commit| host.is_present(*group) && host.applied(*group) < *commit);
-        if self.registered() && self.readiness.ready_at.is_empty() && !self.must_record_compatibility(cx) {
+        if self.registered() && self.readiness.ready_at.is_empty() && !CompatibilityRecorder::must_record(self, cx) {
             self.readiness.was_ready = true;
             cx.event(Severity::Info, "ready".into());
         }
