@@ -33,6 +33,7 @@ class Trial:
         self.deployment, self.application, self.began = deployment, deployment.application, time.monotonic()
         deployment.bootstrap()
         self.input, self.output = INPUTS[self.application.input](deployment), OUTPUTS[self.application.output](deployment)
+        self.results = deployment.site.enter_context(deployment.log.with_name("results.log").open("w"))
         self.sent, self.lost = 0, range(0)
         # How often each order was processed, and how often it must be.
         self.processed, self.due = collections.Counter[int](), collections.Counter[int]()
@@ -50,6 +51,7 @@ class Trial:
 
     def collect(self) -> None:
         for result in self.output.take():
+            print(result, file=self.results, flush=True)
             order = field("n", result)
             assert order in self.due, f"this order was never sent: {result}"
             self.processed[order] += 1

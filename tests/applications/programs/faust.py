@@ -16,6 +16,13 @@ results = application.topic("results")
 seen = application.Table("seen", default=list)
 
 
+@application.on_rebalance_complete.connect
+async def pause(_: faust.App, **_more: object) -> None:
+    """Faust resumes its partitions before it seeks them. Without a pause, it may process the first records twice or out of order."""
+    application.consumer.stop_flow()
+    await application.consumer.wait_for_stopped_flow()
+
+
 @application.agent(application.topic("orders", key_type=str))
 async def count(orders: faust.Stream) -> None:
     async for key, order in orders.items():

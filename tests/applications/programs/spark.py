@@ -5,10 +5,13 @@
 # input = "kafka"
 # output = "kafka"
 # own_offsets = true
+# idle_seconds = 60
 # ///
 """A structured streaming query with a checkpoint. Its limit for each batch makes it crawl through any gap in the offsets."""
 
 import os
+import signal
+import threading
 from pathlib import Path
 
 from pyspark.sql import SparkSession
@@ -18,6 +21,13 @@ jars = [jar for name in ("*kafka*", "commons-pool2*") for jar in Path(os.environ
 settings = {"spark.ui.enabled": "false", "spark.driver.extraClassPath": ":".join(map(str, jars))}
 spark = SparkSession.builder.master("local[1]").config(map=settings).getOrCreate()
 kafka = {"kafka.bootstrap.servers": os.environ["KAFKA"]}
-orders = spark.readStream.format("kafka").options(**kafka, subscribe="orders", startingOffsets="earliest", maxOffsetsPerTrigger=1000).load()
+source = spark.readStream.format("kafka").options(**kafka, subscribe="orders", startingOffsets="earliest", maxOffsetsPerTrigger=1000)
+# After the restore, the checkpoint is beyond the topic's end.
+orders = source.option("failOnDataLoss", False).load()
 results = orders.select("key", "value").writeStream.format("kafka").options(**kafka, topic="results", checkpointLocation="checkpoint")
-results.trigger(processingTime="1 second").start().awaitTermination()
+query, stopping = results.trigger(processingTime="1 second").start(), threading.Event()
+signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+while not stopping.is_set():
+    query.awaitTermination(1)
+query.processAllAvailable()
+query.stop()
