@@ -40,6 +40,11 @@ fn a_member_with_a_full_volume_catches_up_and_health_says_when() {
 }
 
 #[test]
+fn catching_up_from_the_logs_of_several_groups_does_not_fill_a_volume() {
+    passes(Profile::Full, 1);
+}
+
+#[test]
 fn stomp_and_mqtt_clients_lose_nothing_that_was_acknowledged() {
     for seed in 1..=2 {
         passes(Profile::Dialects, seed);

@@ -13,6 +13,8 @@ use holdfast_machines::invariant;
 use holdfast_machines::time::Instant;
 use raft::eraftpb::Message;
 
+use crate::snapshot::disk_reservation::AppendReservation;
+
 /// [`WriteBatches::slowest`] looks back this far.
 const RECENT: Duration = Duration::from_secs(60);
 
@@ -68,11 +70,14 @@ struct Outstanding {
     written: Option<Vec<WrittenRecord>>,
     /// Groups that were destroyed while the batch was at the journal. The places of their payloads are not reported.
     forgotten: Vec<RaftGroupKey>,
+    reservations: Vec<AppendReservation>,
 }
 
 /// The batch that is being filled, the batches at the journal, and the lazy operations, which wait for the next batch.
 pub(crate) struct WriteBatches {
     pending: Batch,
+    /// The disk space of entries that will be in the pending batch.
+    reservations: Vec<AppendReservation>,
     /// The batches that are not finished yet, by id. The pending batch is among them once it has an operation.
     outstanding: BTreeMap<BatchId, Outstanding>,
     lazy: Vec<Op>,
@@ -89,6 +94,7 @@ impl WriteBatches {
         let usual_time = Duration::ZERO;
         Self {
             pending,
+            reservations: Vec::new(),
             outstanding: BTreeMap::new(),
             lazy: Vec::new(),
             lazy_since: None,
@@ -133,6 +139,11 @@ impl WriteBatches {
         self.pending.ops.push(op);
         self.outstanding.entry(self.pending.id).or_default();
         self.pending.id
+    }
+
+    /// Keeps the reservation until the next batch is durable, or until it is clear that there is nothing to write.
+    pub fn hold_until_written(&mut self, reservation: AppendReservation) {
+        self.reservations.push(reservation);
     }
 
     /// Adds an operation that nothing waits for. It is written with the next batch.
@@ -189,7 +200,9 @@ impl WriteBatches {
 
     /// Returns the pending batch for the journal, if there is anything to write.
     pub fn take_batch(&mut self, now: Instant) -> Option<Batch> {
+        let reservations = std::mem::take(&mut self.reservations);
         let outstanding = self.outstanding.get_mut(&self.pending.id)?;
+        outstanding.reservations = reservations;
         invariant!(outstanding.handed_out.is_none(), "a batch goes to the journal once");
         outstanding.handed_out = Some(now);
         let next = Batch { id: BatchId(self.pending.id.0 + 1), ops: Vec::new() };

@@ -1,7 +1,7 @@
 //! Handles the Raft protocol messages that a running replica receives from the other replicas of its group.
 
 use holdfast_journal::EntryReader;
-use holdfast_machines::ids::{MemberId, ReplicaId};
+use holdfast_machines::ids::{MemberId, RaftGroupId, ReplicaId};
 use holdfast_machines::time::Instant;
 use holdfast_machines::{Machine, planted_bug};
 use raft::eraftpb::{Message, MessageType};
@@ -123,6 +123,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             MessageType::MsgAppend => {
                 self.leaders_commit = message.commit;
                 self.skip_committed(&mut message);
+                if self.id != RaftGroupId::META && !cx.admits_append(&message) {
+                    // The rest of the message still shows that the leader is alive, and what is committed.
+                    message.clear_entries();
+                }
             }
             _ => {}
         }

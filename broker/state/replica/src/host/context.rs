@@ -17,6 +17,7 @@ use crate::overload_protection::heartbeat_throttle::HeartbeatThrottle;
 use crate::overload_protection::work_queue::GroupWorkQueue;
 use crate::snapshot::disk_reservation::DiskBudget;
 use crate::snapshot::rate_limit::SnapshotRateLimiter;
+use crate::snapshot::space_wait::SpaceWait;
 use crate::wire_messages::{Body, Envelope, Generations};
 
 /// Everything that a group's code uses besides the group itself.
@@ -69,6 +70,8 @@ pub(crate) struct Context<E> {
     pub archived: Archived,
     pub raft_warnings: RaftWarnings,
     pub disk_budget: DiskBudget,
+    /// Set while followers that catch up lack disk space.
+    pub catch_up_wait: Option<SpaceWait>,
     /// The bytes that may still be read for followers in this tick; see [`HostConfig::max_tick_reads`].
     pub reads_left: u64,
     /// How long the oldest unfinished batch of this member's replica hosts has been at the journal.

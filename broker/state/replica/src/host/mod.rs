@@ -115,6 +115,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             last_encoding: 0,
             draining_until: None,
             disk_budget,
+            catch_up_wait: None,
             disk_age: Duration::ZERO,
             left_slow_links: None,
             history_until: None,

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `raft_storage` | raft-rs' view of the log |
 //! | `catch_up_reads` | reads the entries that a follower lacks on another thread |
+//! | `catch_up_space` | slows down a follower that catches up on a nearly full disk |
 //! | `body_locations` | payloads of live messages whose log entries were compacted, and their places on disk |
 //! | `cache_eviction` | drops payloads from memory |
 //! | `compaction` | takes checkpoints, and compacts the log |
@@ -19,6 +20,7 @@ pub(crate) mod background_snapshot_codec;
 pub(crate) mod body_locations;
 pub(crate) mod cache_eviction;
 mod catch_up_reads;
+mod catch_up_space;
 pub(crate) mod compaction;
 pub(crate) mod fork_detection;
 pub(crate) mod idle_compaction;

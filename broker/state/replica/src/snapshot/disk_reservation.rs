@@ -25,6 +25,8 @@ struct ReservedTotals {
     promised: AtomicU64,
     /// The bytes that copies have taken since the journal last reported the free space.
     taken: AtomicU64,
+    /// The bytes of missed log entries that followers have accepted, and not written yet.
+    appending: AtomicU64,
 }
 
 /// The space that is reserved for one copy. Dropping this value ends the reservation.
@@ -37,6 +39,19 @@ pub(crate) struct DiskReservation {
 impl Drop for DiskReservation {
     fn drop(&mut self) {
         self.of.0.promised.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+/// The space of log entries on their way to the disk. Dropping this value ends the reservation.
+#[derive(Debug)]
+pub(crate) struct AppendReservation {
+    of: DiskReservations,
+    bytes: u64,
+}
+
+impl Drop for AppendReservation {
+    fn drop(&mut self) {
+        self.of.0.appending.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -97,6 +112,18 @@ impl DiskBudget {
     pub fn reserve(&self, bytes: u64) -> DiskReservation {
         self.reservations.0.promised.fetch_add(bytes, Ordering::Relaxed);
         DiskReservation { of: self.reservations.clone(), bytes }
+    }
+
+    /// Tells whether a follower that catches up can store `bytes` more, and leave half of the space that must stay free.
+    pub fn allows_append(&self, bytes: u64) -> bool {
+        let Space { total_bytes, free_bytes, limit_bytes, .. } = self.space;
+        let appending = self.reservations.0.appending.load(Ordering::Relaxed);
+        total_bytes == 0 || free_bytes >= appending + bytes + limit_bytes / 2
+    }
+
+    pub fn reserve_append(&self, bytes: u64) -> AppendReservation {
+        self.reservations.0.appending.fetch_add(bytes, Ordering::Relaxed);
+        AppendReservation { of: self.reservations.clone(), bytes }
     }
 
     fn reserved(&self) -> u64 {
@@ -200,6 +227,17 @@ mod tests {
         assert!(!other.allows_more(0, 100), "the first one has still to hear what is left");
         one.set_space(one.space);
         assert!(other.allows_more(0, 400));
+    }
+
+    #[test]
+    fn appends_of_all_hosts_count_until_they_are_written() {
+        let reservations = DiskReservations::default();
+        let (one, other) = (told(&reservations, 1_500), told(&reservations, 1_500));
+        let unwritten = one.reserve_append(900);
+        assert!(other.allows_append(100) && !other.allows_append(101));
+        drop(unwritten);
+        assert!(other.allows_append(1_000));
+        assert!(DiskBudget::default().allows_append(1 << 30), "nothing is known about this disk");
     }
 
     /// The pauses grow because each snapshot that finds no space blocks all publishers for a while. If they are blocked

@@ -23,12 +23,12 @@ pub(crate) struct SpaceWait {
 }
 
 impl SpaceWait {
-    fn new(free_bytes: u64, now: Instant) -> Self {
+    pub fn new(free_bytes: u64, now: Instant) -> Self {
         Self { free_bytes, since: now, is_logged: false }
     }
 
     /// How long the free space has not grown.
-    fn stagnation(&mut self, free_bytes: u64, now: Instant) -> Duration {
+    pub fn stagnation(&mut self, free_bytes: u64, now: Instant) -> Duration {
         if free_bytes > self.free_bytes {
             *self = Self::new(free_bytes, now);
         }
