@@ -11,6 +11,7 @@ from typing import ClassVar
 import pytest
 
 import servers
+from cases.promises.protocols.kafka import Kafka, done
 from cases.promises.states import ALL, State
 from cases.promises.tenant import LISTENERS, SCRAM, Tenant
 from harness import brokers
@@ -26,6 +27,19 @@ def command(*words: str, to: Path | None = None) -> None:
         words += tuple(brokers.admin_options(to))
     result = subprocess.run([brokers.RUN.program, *words], check=False, timeout=PATIENCE, capture_output=True, text=True)
     assert result.returncode == 0, result
+
+
+def kill_each_member(cluster: brokers.Holdfast) -> None:
+    """Each member dies in turn, and so every leader."""
+
+    def has_returned(pid: int) -> bool:
+        if any(it["pid"] in (pid, None) for it in cluster.members()) or not all(map(servers.answers, cluster.ports)):
+            return False
+        return cluster.ask("GET", "health", "checks", "node-is-quorum-critical")[0] == 200
+
+    for member in cluster.members():
+        cluster.kill(member["name"])
+        until("the member's return", functools.partial(has_returned, member["pid"]))
 
 
 class Event(unittest.TestCase):
@@ -63,16 +77,7 @@ class LeaderDeath(Event):
 
     @classmethod
     def happen(cls) -> None:
-        """Each member dies in turn, and so every leader."""
-
-        def has_returned(pid: int) -> bool:
-            if any(it["pid"] in (pid, None) for it in cls.cluster.members()) or not all(map(servers.answers, cls.cluster.ports)):
-                return False
-            return cls.cluster.ask("GET", "health", "checks", "node-is-quorum-critical")[0] == 200
-
-        for member in cls.cluster.members():
-            cls.cluster.kill(member["name"])
-            until("the member's return", functools.partial(has_returned, member["pid"]))
+        kill_each_member(cls.cluster)
 
 
 class FromBackup(Event):
@@ -135,6 +140,44 @@ class ClusterSettings(unittest.TestCase):
             with servers.holdfast(brokers.RUN.program, 1, ["--standby-of", archive, *options]) as standby:
                 command("standby", "promote", "--failover", *brokers.printed_options("promote", standby.log))
                 self.assertEqual(brokers.Holdfast.of("copy", standby).api("GET", "overview")["rabbitmq_compatibility"], wanted)
+
+
+@pytest.mark.slow
+class RestoredOffsets(unittest.TestCase):
+    """Only a restore shows or creates them, so they are no row of the table. `kafka/test_offset_gaps.py` has the standby."""
+
+    def setUp(self) -> None:
+        """The backup has two records. The topic is deleted with five."""
+        self.archive = str(Path(self.enterContext(tempfile.TemporaryDirectory())) / "archive")
+        self.cluster = self.enterContext(brokers.new_holdfast("original", 3, ["--archive", self.archive, *LISTENERS], SCRAM))
+        self.tenant = Tenant.create(self.cluster)
+        self.login = self.tenant.login()
+        with Kafka(self.login) as client:
+            client.create_topic("log", {})
+            for count in range(5):
+                if count == 2:
+                    command("archive", "backup", "early", to=self.cluster.described)
+                client.publish()
+            done(client.admin().delete_topics(["log"]))
+
+    def restore(self, *options: str) -> None:
+        source = f"--archive={self.archive}", "--backup=early", f"--vhost={self.tenant.vhost}", "--topic=log"
+        command("restore", "topic", *source, "--new-name=log", *options, to=self.cluster.described)
+
+    def offsets_with_a_new_record(self) -> list[int]:
+        with Kafka(self.login) as client:
+            client.publish()
+            return [it.offset() for it in client.records()]
+
+    def test_the_end_of_a_deleted_topic_survives_the_death_of_each_leader(self) -> None:
+        kill_each_member(self.cluster)
+        self.restore()
+        self.assertEqual(self.offsets_with_a_new_record(), [0, 1, 5])
+
+    def test_a_chosen_gap_stays_pending_through_the_death_of_each_leader(self) -> None:
+        self.restore("--offset-gap=1000")
+        kill_each_member(self.cluster)
+        self.assertEqual(self.offsets_with_a_new_record(), [0, 1, 1002])
 
 
 @column(ALL)
