@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import rabbitmq_amqp_python_client as rabbit
+from proton import Message
 from rabbitmq_amqp_python_client.qpid.proton.utils import SendException
 
 from cases.amqp1.case import JAVA, Case
@@ -74,3 +75,22 @@ class Libraries(Case):
             management.declare_queue(rabbit.QuorumQueueSpecification("q"))
         connection.refresh_token(token("rabbitmq.configure:*/*"))
         management.declare_queue(rabbit.QuorumQueueSpecification("q"))
+
+
+class LibrariesWith43(Case):
+    """By this version, RabbitMQ's clients ask for direct reply-to instead of declaring a queue for replies."""
+
+    def setUp(self) -> None:
+        self.cluster = brokers.holdfast("imitates-three", 3, ["--rabbitmq-compatibility", "4.3"])
+        self.host = self.vhost(self.cluster)
+
+    @pytest.mark.needs("amqp1")
+    def test_rabbitmq_java(self) -> None:
+        self.assertEqual(self.start(*JAVA, "Rabbit", "features").wait(PATIENCE), 0)
+
+    def test_rabbitmq_python_gets_a_direct_reply(self) -> None:
+        connection = self.enterContext(rabbit.Environment(self.cluster.uri(self.host))).connection()
+        connection.dial()
+        replies = connection.consumer(consumer_options=rabbit.ConsumerOptions(rabbit.ConsumerSettleStrategy.DirectReplyTo))
+        self.connect().create_sender(None).send(Message("pong", address=replies.address))
+        self.assertEqual(replies._receiver.receive(PATIENCE).body, "pong")
