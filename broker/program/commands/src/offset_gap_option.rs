@@ -12,6 +12,10 @@ pub struct OffsetGapArgs {
 }
 
 impl OffsetGapArgs {
+    pub fn chosen(self) -> Option<OffsetGap> {
+        self.offset_gap
+    }
+
     /// The chosen gap. Prints its warning.
     pub fn with_warning(self) -> Option<OffsetGap> {
         self.offset_gap.inspect(|gap| eprintln!("warning: {}", gap.warning()))

@@ -136,6 +136,8 @@ class Restores(Case):
             self.assertEqual(self.produce([{"value": "new"}])[0].offset(), 3 + gap)
             self.commit(self.name, 0, 4 + gap)
             self.assertEqual(self.offset(self.name, 0), 4 + gap)
+        self.finish(self.restore(self.name, "", "--offset-gap=100"))
+        self.assertIn("not by this restore", self.finish(self.restore(self.name, "", "--offset-gap=0"), 78))
 
     def test_a_copy_does_not_end_with_the_records_of_an_open_transaction(self) -> None:
         """Applications wait until their position is the end offset."""

@@ -50,7 +50,7 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     let target = args.origin.target.target();
     let (archive, mut head) = args.origin.store.open(url, &target)?;
     args.origin.target.wait_for_time(&archive, &mut head)?;
-    let name = args.id.clone().unwrap_or_else(|| format!("{}: {}", head.author.cluster_id, scope.names()));
+    let name = args.restore_name(&head.author.cluster_id, scope);
     let asked = if args.after_failover { "after the failover".into() } else { target_text(&target) };
     let id_begins = format!("{name}{SEPARATOR}{asked}{SEPARATOR}");
     let fixed = runtime.block_on(point_of_earlier_run(&mut loader, scope, &id_begins))?;

@@ -37,7 +37,7 @@ pub async fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure
     let listed: QueuesById<'_> = all.filter(|it| it.1.vhost == scope.vhost).map(|it| (QueueId(it.1.id), it)).collect();
     let mut copies = HoldCopies::open(args, &manifest)?;
     let mut loader = RestoreClient::new(&args.cluster)?;
-    let id = args.id.clone().unwrap_or_else(|| format!("{}: {}", manifest.id, scope.names()));
+    let id = args.restore_name(&manifest.id, scope);
     let source = format!("backup {}", manifest.id);
     let metadata = copies.metadata(&manifest)?;
     let layout = metadata.as_ref().map(|meta| layout(&manifest, &listed, meta, scope)).transpose()?;

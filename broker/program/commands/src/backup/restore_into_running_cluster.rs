@@ -46,7 +46,7 @@ pub struct SourceArgs {
     #[arg(long, value_name = "DIR", conflicts_with = "manifest")]
     pub work_dir: Option<PathBuf>,
     /// The name of the restore. A repeated command continues the restore of the same name, from an archive at the same
-    /// point. Default: made from the backup, the name in the backup and the new name.
+    /// point. Default: made from the backup, the name in the backup, the new name and --offset-gap.
     #[arg(long, value_name = "NAME")]
     pub id: Option<String>,
     #[command(flatten)]
@@ -62,6 +62,12 @@ pub struct SourceArgs {
 }
 
 impl SourceArgs {
+    /// `--id`, or its default. A command with another gap is another restore, since it could not change the first one's.
+    pub fn restore_name(&self, source: &impl std::fmt::Display, scope: &Scope<'_>) -> String {
+        let gap = self.gap.chosen().map(|gap| format!(" with a gap of {}", gap.size())).unwrap_or_default();
+        self.id.clone().unwrap_or_else(|| format!("{source}: {}{gap}", scope.names()))
+    }
+
     pub fn report(&self, result: &Value, in_words: &str) {
         // The restore is complete, even if the result cannot be written.
         if let Some(path) = &self.result
@@ -174,7 +180,7 @@ pub struct Scope<'a> {
 
 impl Scope<'_> {
     /// A part of the default name of the restore.
-    pub fn names(&self) -> String {
+    fn names(&self) -> String {
         let Self { kind, vhost, new_vhost, queue } = self;
         match queue {
             Some((name, new_name)) => format!("{} {vhost}/{name} as {new_vhost}/{new_name}", kind.noun()),
