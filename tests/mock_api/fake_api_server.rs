@@ -18,7 +18,10 @@ use kube::{Client, client::Body};
 use serde_json::{Value, json};
 use tower::service_fn;
 
-use super::call_observer::{CallObserver, Moment};
+use super::{
+    call_observer::{CallObserver, Moment},
+    fake_admission::{Write, admit, quotas},
+};
 
 pub const NODES: [(&str, &str); 3] = [("n1", "zone-1"), ("n2", "zone-2"), ("n3", "zone-3")];
 
@@ -46,6 +49,8 @@ struct State {
     writes_left: Option<u32>,
     /// Was a write refused because none was left?
     has_ended: bool,
+    /// Is the present request a dry run?
+    is_dry_run: bool,
 }
 
 /// A change that is made just before a matching request.
@@ -275,11 +280,17 @@ impl FakeApi {
         if let Some(field) = state.undeclared_status_field.filter(is_set) {
             return failure(500, &format!(".status.{field}: field not declared in schema"));
         }
+        state.is_dry_run = is_dry_run;
+        let response = Self::carry_out(&mut state, method, path, query, body);
+        state.is_dry_run = false;
+        response
+    }
+
+    fn carry_out(state: &mut State, method: &Method, path: &str, query: &str, mut body: Value) -> (u16, Value) {
         match (method, path) {
-            _ if is_dry_run => (200, body),
             (&Method::GET, path) if is_collection(path) => state.list(path, query),
             (&Method::GET, path) => match state.objects.get(path) {
-                Some(object) => (200, object.clone()),
+                Some(object) => (200, state.shown(path, object)),
                 None => failure(404, "not found"),
             },
             (&Method::POST, path) if path.ends_with("/eviction") => {
@@ -290,7 +301,7 @@ impl FakeApi {
                 }
                 match state.objects.get(pod) {
                     Some(present) if present["metadata"]["uid"] == *wanted => {
-                        state.objects.remove(pod);
+                        state.erase(pod);
                         (201, json!({ "kind": "Status", "apiVersion": "v1", "status": "Success" }))
                     }
                     Some(_) => failure(409, "the UID differs"),
@@ -300,10 +311,15 @@ impl FakeApi {
             // Events are only recorded.
             (&Method::POST | &Method::PATCH, path) if path.contains("/events") => (201, body),
             (&Method::POST, path) => {
+                if let (None, Some(prefix)) = (body["metadata"].get("name"), body["metadata"]["generateName"].as_str())
+                {
+                    body["metadata"]["name"] = json!(format!("{prefix}g{}", state.version));
+                }
                 let at = format!("{path}/{}", body["metadata"]["name"].as_str().unwrap_or_default());
-                match state.objects.contains_key(&at) {
-                    true => failure(409, "already exists"),
-                    false => (201, state.store(&at, body)),
+                match admit(&state.objects, &Write { path: &at, subresource: None, old: None }, body) {
+                    Err(rejection) => failure(rejection.code, &rejection.message),
+                    Ok(_) if state.objects.contains_key(&at) => failure(409, "already exists"),
+                    Ok(object) => (201, state.store(&at, object)),
                 }
             }
             (&Method::DELETE, path) => match state.objects.get(path) {
@@ -322,7 +338,11 @@ impl FakeApi {
                 let path = path.trim_end_matches("/resize");
                 let Some(mut pod) = state.objects.get(path).cloned() else { return failure(404, "not found") };
                 merge(&mut pod["spec"]["containers"][0], &body["spec"]["containers"][0]);
-                (200, state.store(path, pod))
+                let write = Write { path, subresource: Some("resize"), old: state.objects.get(path) };
+                match admit(&state.objects, &write, pod) {
+                    Ok(pod) => (200, state.store(path, pod)),
+                    Err(rejection) => failure(rejection.code, &rejection.message),
+                }
             }
             (&Method::PATCH, path) => state.patch(path, body),
             _ => failure(405, "this fake does not do that"),
@@ -401,6 +421,9 @@ pub fn pod(name: &str, set: &Value) -> Value {
 
 impl State {
     fn store(&mut self, path: &str, mut object: Value) -> Value {
+        if self.is_dry_run {
+            return object;
+        }
         self.version += 1;
         let meta = &mut object["metadata"];
         if meta["uid"].is_null() {
@@ -413,6 +436,20 @@ impl State {
         meta["resourceVersion"] = json!(self.version.to_string());
         self.objects.insert(path.to_owned(), object.clone());
         object
+    }
+
+    fn erase(&mut self, path: &str) {
+        if !self.is_dry_run {
+            self.objects.remove(path);
+        }
+    }
+
+    /// The object as a client reads it.
+    fn shown(&self, path: &str, object: &Value) -> Value {
+        match path.strip_prefix("/api/v1/namespaces/").and_then(|it| it.split_once("/resourcequotas")) {
+            Some((namespace, _)) => quotas::with_status(&self.objects, namespace, object),
+            None => object.clone(),
+        }
     }
 
     /// Does the disruption budget allow the eviction? As with the policy `AlwaysAllow`, a pod that is not Ready may
@@ -433,7 +470,7 @@ impl State {
                 (200, self.store(path, object))
             }
             Some(object) => {
-                self.objects.remove(path);
+                self.erase(path);
                 (200, object)
             }
             None => failure(404, "not found"),
@@ -468,9 +505,14 @@ impl State {
             return failure(422, "spec: Forbidden: updates to a StatefulSet's volumeClaimTemplates are forbidden");
         }
         if !object["metadata"]["deletionTimestamp"].is_null() && !has_finalizers(&object) {
-            self.objects.remove(path);
+            self.erase(path);
             return (200, object);
         }
+        let write = Write { path, subresource: None, old: self.objects.get(path) };
+        let object = match admit(&self.objects, &write, object) {
+            Ok(object) => object,
+            Err(rejection) => return failure(rejection.code, &rejection.message),
+        };
         match object == before {
             true => (200, object),
             false => (200, self.store(path, object)),
@@ -494,7 +536,7 @@ impl State {
             former.map(|former| withdrawn(&former.parse().expect("JSON"), &body)).unwrap_or_else(|| json!({}));
         merge(&mut patch, &body);
         let (status, object) = self.patch(path, patch);
-        if status == 200 {
+        if status == 200 && !self.is_dry_run {
             let mut owned = body;
             // These fields identify the object and have no owner.
             for key in ["resourceVersion", "uid"] {
@@ -517,7 +559,7 @@ impl State {
         let fits = |object: &&Value| {
             wanted.iter().all(|(key, value)| object["metadata"]["labels"][*key].as_str() == Some(*value))
         };
-        let items: Vec<&Value> = self
+        let items: Vec<Value> = self
             .objects
             .range(prefix.clone()..)
             .take_while(|(at, _)| at.starts_with(&prefix))
@@ -525,8 +567,11 @@ impl State {
             .map(|(_, object)| object)
             .filter(fits)
             .filter(|object| about.is_none_or(|uid| object["involvedObject"]["uid"] == uid))
+            .map(|object| self.shown(path, object))
             .collect();
-        (200, json!({ "kind": "List", "apiVersion": "v1", "metadata": { "resourceVersion": "1" }, "items": items }))
+        let mut list = json!({ "kind": "List", "apiVersion": "v1", "metadata": { "resourceVersion": "1" } });
+        list["items"] = Value::Array(items);
+        (200, list)
     }
 }
 
@@ -560,9 +605,11 @@ fn is_collection(path: &str) -> bool {
         "volumesnapshotclasses",
         "jobs",
         "events",
+        "resourcequotas",
+        "limitranges",
     ]
     .iter()
-    .any(|plural| path.ends_with(&format!("/{plural}")))
+    .any(|plural| path.rsplit('/').next() == Some(plural))
 }
 
 pub fn failure(code: u16, message: &str) -> (u16, Value) {
@@ -570,6 +617,7 @@ pub fn failure(code: u16, message: &str) -> (u16, Value) {
         403 => "Forbidden",
         404 => "NotFound",
         409 => "Conflict",
+        422 => "Invalid",
         429 => "TooManyRequests",
         _ => "InternalError",
     };

@@ -22,6 +22,7 @@ mod default_user_secret;
 mod definitions;
 mod diverged_replicas;
 mod extra_listeners;
+mod fake_admission;
 mod fake_api_server;
 mod fake_brokers;
 mod fake_scheduler;
