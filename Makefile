@@ -174,6 +174,10 @@ sim: ## the simulator: SEEDS=n, SEED=n, PROFILE=name, FAULT=n
 	$(COMPILE) --bin holdfast-sim
 	$(BIN)/holdfast-sim --seeds $(SEEDS) $(if $(AT_LEAST),--at-least-per-minute $(AT_LEAST)) $(if $(SEED),--seed $(SEED)) $(if $(MINIMIZE),--minimize $(MINIMIZE)) $(if $(PROFILE),--profile $(PROFILE)) $(if $(FAULT),--fault $(FAULT))
 
+sim-operator: ## the operator's simulator: SEEDS=n from SEED=n on; SEED=n alone is traced
+	HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(if $(SEED),$(if $(filter file,$(origin SEEDS)),,$(SEEDS)),$(SEEDS)) HOLDFAST_STEPS=$(STEPS) \
+	  cargo test --locked --workspace --test mock_api -- --include-ignored --nocapture seeds_keep_the_invariants
+
 sim-faults:
 	$(COMPILE) --bin holdfast-sim
 	$(BIN)/holdfast-sim --faults --seeds $(SEEDS)

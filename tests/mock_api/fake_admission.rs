@@ -9,7 +9,7 @@ use holdfast::formats::quantity::quantity;
 use serde_json::Value;
 
 mod limit_ranges;
-mod pods;
+pub mod pods;
 pub mod quotas;
 mod tests;
 

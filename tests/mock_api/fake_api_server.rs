@@ -210,8 +210,8 @@ impl FakeApi {
     }
 
     /// Shows all objects by their paths.
-    pub fn with_objects(&self, see: impl FnOnce(&BTreeMap<String, Value>)) {
-        see(&self.lock().objects);
+    pub fn with_objects<T>(&self, see: impl FnOnce(&BTreeMap<String, Value>) -> T) -> T {
+        see(&self.lock().objects)
     }
 
     pub fn below(&self, prefix: &str) -> Vec<String> {
@@ -301,7 +301,7 @@ impl FakeApi {
                 }
                 match state.objects.get(pod) {
                     Some(present) if present["metadata"]["uid"] == *wanted => {
-                        state.erase(pod);
+                        state.delete(pod);
                         (201, json!({ "kind": "Status", "apiVersion": "v1", "status": "Success" }))
                     }
                     Some(_) => failure(409, "the UID differs"),
@@ -455,10 +455,12 @@ impl State {
     /// Does the disruption budget allow the eviction? As with the policy `AlwaysAllow`, a pod that is not Ready may
     /// always go.
     fn budget_allows(&self, pod: &str) -> bool {
-        let is_ready = |object: &Value| object["status"]["conditions"][0]["status"] == json!("True");
+        let is_ready = |pod: &Value| {
+            pod["status"]["conditions"][0]["status"] == "True" && pod["metadata"]["deletionTimestamp"].is_null()
+        };
         let budget = self.objects.get("/apis/policy/v1/namespaces/shop/poddisruptionbudgets/demo");
         let min = budget.and_then(|budget| budget["spec"]["minAvailable"].as_u64()).unwrap_or(0);
-        let pods = self.objects.iter().filter(|(path, _)| path.starts_with("/api/v1/namespaces/shop/pods/"));
+        let pods = self.objects.iter().filter(|(path, _)| path.starts_with("/api/v1/namespaces/shop/pods/demo-"));
         let ready = pods.filter(|(_, pod)| is_ready(pod)).count() as u64;
         !self.objects.get(pod).is_some_and(is_ready) || ready > min
     }
@@ -555,6 +557,11 @@ impl State {
             .unwrap_or_default();
         let wanted: Vec<(&str, &str)> = selector.split(',').filter_map(|pair| pair.split_once('=')).collect();
         let about = query.split('&').find_map(|part| part.strip_prefix("fieldSelector=involvedObject.uid%3D"));
+        let node = query.split('&').find_map(|part| part.strip_prefix("fieldSelector=spec.nodeName%3D"));
+        if let Some(node) = node.and_then(|selector| selector.split('%').next()).filter(|_| path == "/api/v1/pods") {
+            let pods = Vec::from_iter(self.objects.values().filter(|object| object["spec"]["nodeName"] == node));
+            return (200, json!({ "kind": "List", "apiVersion": "v1", "metadata": {}, "items": pods }));
+        }
         let prefix = format!("{path}/");
         let fits = |object: &&Value| {
             wanted.iter().all(|(key, value)| object["metadata"]["labels"][*key].as_str() == Some(*value))
@@ -607,6 +614,8 @@ fn is_collection(path: &str) -> bool {
         "events",
         "resourcequotas",
         "limitranges",
+        "serviceaccounts",
+        "poddisruptionbudgets",
     ]
     .iter()
     .any(|plural| path.rsplit('/').next() == Some(plural))
@@ -651,7 +660,8 @@ fn withdrawn(former: &Value, now: &Value) -> Value {
     Value::Object(gone.collect())
 }
 
-fn merge(base: &mut Value, patch: &Value) {
+/// Applies a JSON merge patch.
+pub fn merge(base: &mut Value, patch: &Value) {
     match (base, patch) {
         (Value::Object(base), Value::Object(patch)) => {
             for (key, value) in patch {

@@ -54,6 +54,7 @@ mod scale_down;
 mod services;
 mod settings;
 mod shovels;
+mod simulator;
 mod stomp_mqtt;
 mod storage_class;
 mod topology;

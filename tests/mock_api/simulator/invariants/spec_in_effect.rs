@@ -1,0 +1,69 @@
+//! Compares the running members with the spec and the requests.
+
+use holdfast::api::v1alpha1::RequestKind;
+use serde_json::{Value, json};
+
+use super::is_set;
+use crate::{
+    fake_admission::{amount, entries, items},
+    simulator::model::{Model, bytes, claim_path, pod_path},
+};
+
+/// A part of the spec that is not in effect.
+pub fn unmet(model: &Model) -> Option<String> {
+    let (spec, voters) = (&model.git.spec, &model.brokers.metadata.voters);
+    if is_set(model, "hibernate") {
+        return model.pods.keys().next().map(|member| format!("{member} has a pod"));
+    }
+    if Some(voters.len() as u64) != spec["members"].as_u64().or(Some(3)) && !is_set(model, "paused") {
+        return Some(format!("the members are {voters:?}"));
+    }
+    let factor = spec["replication"]["factor"].as_u64().filter(|factor| *factor <= voters.len() as u64);
+    if factor.is_some_and(|factor| factor != model.brokers.factor as u64) {
+        return Some(format!("the factor is {}", model.brokers.factor));
+    }
+    voters.iter().find_map(|member| Some(format!("{member} lacks its {}", unmet_of(model, member)?)))
+}
+
+fn unmet_of(model: &Model, member: &str) -> Option<&'static str> {
+    let (spec, state) = (&model.git.spec, model.pods.get(member)?);
+    let metadata = model.field(&pod_path(member), "/metadata");
+    let image = spec["version"].as_str().map(|tag| json!(format!("broker:{tag}")));
+    // reference.md: without either field, the cluster keeps its image.
+    let image = spec.get("image").cloned().or(image);
+    let has_resources = |side: &str| {
+        entries(&spec["resources"][side]).all(|(name, it)| amount(it) == amount(&state.resources[side][name]))
+    };
+    let has_metadata = |wanted: &Value| {
+        ["labels", "annotations"]
+            .iter()
+            .all(|kind| entries(&wanted[kind]).all(|(key, value)| metadata[kind][key] == *value))
+    };
+    let class = &spec["storage"]["storageClassName"];
+    let zone = model.zone_of(state.node.as_ref()?);
+    let connections = model.process(member)?.settings.limits.connections;
+    let checks = [
+        ("image", image.is_none_or(|image| model.field(&pod_path(member), "/spec/containers/0/image") == image)),
+        ("resources", has_resources("requests") && has_resources("limits")),
+        ("metadata", has_metadata(&spec["inheritedMetadata"]) && has_metadata(&spec["pod"]["metadata"])),
+        ("volume size", model.capacity(member) >= bytes(&spec["storage"]["size"])),
+        ("storage class", class.is_null() || model.field(&claim_path(member), "/spec/storageClassName") == *class),
+        ("zone", items(&spec["placement"]["drainZones"]).all(|drained| *drained != zone)),
+        ("limits", connections == spec["limits"]["connections"].as_u64()),
+    ];
+    checks.into_iter().find(|(_, is_met)| !is_met).map(|(part, _)| part)
+}
+
+/// A request that was neither refused nor carried out.
+pub fn open_request(model: &Model) -> Option<String> {
+    let is_open = |kind, member: &String, uid: &Option<String>| match kind {
+        RequestKind::ReplaceMember => {
+            model.brokers.has_joined(member) && model.pods.get(member).map(|it| &it.uid) == uid.as_ref()
+        }
+        _ => uid.is_some() && model.pods.get(member).map(|it| &it.uid) == uid.as_ref(),
+    };
+    let requests = model.accepted_requests();
+    let open =
+        requests.iter().find(|request| request.pods.iter().any(|(member, uid)| is_open(request.kind, member, uid)));
+    open.map(|request| format!("{:?} {}", request.kind, request.value))
+}
