@@ -19,6 +19,8 @@ use sha2::{Digest, Sha256};
 use thiserror::Error;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
+pub mod load_as_broker;
+
 /// Converts a date for rcgen. A function would have to name the result's type, whose crate is not a dependency.
 macro_rules! midnight {
     ($date:expr) => {{

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
-        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Taint, Toleration},
+        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, PodSpec, Secret, Taint, Toleration},
         storage::v1::StorageClass,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -78,6 +78,8 @@ pub struct ObservedCluster {
     pub members: BTreeMap<u32, MemberFacts>,
     pub secrets: SecretFacts,
     pub client_tls: client_tls::ClientTlsFacts,
+    /// A TLS Secret for connections to other systems that brokers cannot load.
+    pub outgoing_tls_problem: Option<Blocker>,
     /// The Services that the operator has made because some spec asked for them.
     pub optional_services: Vec<String>,
     /// Why the storage class cannot provide volumes; None if it can.
@@ -133,6 +135,8 @@ pub struct MemberFacts {
     /// The broker's answer; None if there is no pod to ask.
     pub answer: Option<Result<Health, AdminError>>,
     pub silent_since: Option<Timestamp>,
+    /// Has the broker been silent for longer than a start or a busy moment takes?
+    pub silence_lasts: bool,
     pub endpoint: Option<Endpoint>,
     /// How many passes in a row the broker has answered.
     pub answers_in_row: u32,
@@ -172,6 +176,8 @@ pub struct StatefulSetFacts {
     pub rollout_restart: restart_requests::RolloutRestart,
     /// Does the pod template name the group of the volume's files?
     pub has_fs_group: bool,
+    /// The Secrets that the pod template mounts.
+    pub secrets: BTreeSet<String>,
     /// The size in the volume claim template, which is immutable.
     pub claim_size: Option<String>,
     /// The storage class in the volume claim template.
@@ -207,6 +213,8 @@ pub struct PodFacts {
     pub ready: bool,
     /// The image of the broker's container.
     pub image: Option<String>,
+    /// The other containers that run as long as the broker.
+    pub sidecars: Vec<String>,
     /// Does the broker's container run?
     pub running: bool,
     /// Since when the broker's container has run.
@@ -308,6 +316,14 @@ impl MemberFacts {
         self.answer.as_ref()?.as_ref().ok()
     }
 
+    /// Why the running broker has not responded for long; None if it has.
+    pub fn lasting_silence(&self) -> Option<&str> {
+        match &self.answer {
+            Some(Err(AdminError::NoAnswer { why, .. })) if self.silence_lasts => Some(why),
+            _ => None,
+        }
+    }
+
     /// Does the member have a volume? The volume may tie the member to a zone.
     pub fn has_volume(&self) -> bool {
         self.volume.as_ref().is_some_and(|volume| volume.bound)
@@ -356,6 +372,15 @@ impl ObservedCluster {
         let common = epochs.filter(|epochs| epochs.len() == 1).and_then(|epochs| epochs.first().copied());
         let recorded = recorded.filter(|(of, _)| of == id).map(|(_, epoch)| epoch);
         recorded.chain(common).max().filter(|epoch| *epoch > 1).map(|epoch| ((*id).to_owned(), epoch))
+    }
+
+    /// The members that may have a quorum although no broker reports one: their pods are Ready, but they do not respond
+    /// to the operator. Empty if the operator knows whether there is a quorum.
+    pub fn unseen(&self) -> Vec<&MemberFacts> {
+        let is_ready = |member: &&MemberFacts| member.pod.as_ref().is_some_and(|pod| pod.ready && !pod.going);
+        let unseen: Vec<_> = self.members.values().filter(is_ready).filter(|it| it.health().is_none()).collect();
+        let may_serve = self.health().next().is_none() || unseen.len() * 2 > self.members.len();
+        if may_serve && self.quorum_member().is_none() { unseen } else { Vec::new() }
     }
 
     /// A member that reports a quorum, preferably the leader of the metadata group.
@@ -461,6 +486,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.optional_services = name_conflicts::optional_services(ctx, mqc).await?;
     let rolled_back = rollout_check_and_rollback::rolled_back_to(mqc, &observed, &ctx.settings);
     observed.client_tls = client_tls::read(ctx, rolled_back.as_ref().unwrap_or(mqc), &observed.secrets).await?;
+    observed.outgoing_tls_problem = client_tls::outgoing_problem(ctx, mqc).await?;
     let some_wait = observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound));
     if some_wait || !storage_class_change::members_of_others(mqc, &observed).is_empty() {
         observed.storage_class_problem = storage_class_problem(ctx, mqc).await;
@@ -600,6 +626,7 @@ async fn read_nodes(ctx: &Context, pods: &[Pod]) -> BTreeMap<String, Arc<NodeFac
 
 fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts {
     let claim = set.spec.as_ref().and_then(|s| s.volume_claim_templates.as_ref()?.first());
+    let volumes = set.spec.as_ref().and_then(|s| s.template.spec.as_ref()?.volumes.as_ref());
     let tried = set.annotations().get(TRIED_ZONES_ANNOTATION);
     StatefulSetFacts {
         uid: set.uid().unwrap_or_default(),
@@ -618,6 +645,7 @@ fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts
             .as_ref()
             .and_then(|s| s.template.spec.as_ref()?.security_context.as_ref()?.fs_group)
             .is_some(),
+        secrets: volumes.into_iter().flatten().filter_map(|it| it.secret.as_ref()?.secret_name.clone()).collect(),
         claim_size: claim
             .and_then(|c| c.spec.as_ref()?.resources.as_ref())
             .and_then(|r| r.requests.as_ref()?.get("storage"))
@@ -708,6 +736,7 @@ fn pod_facts(pod: &Pod, nodes: &BTreeMap<String, Arc<NodeFacts>>, topology_key: 
         created: pod.creation_timestamp().map(|at| at.0),
         ready: condition("Ready").is_some_and(|c| c.status == "True"),
         image: spec.and_then(|s| s.containers.iter().find(|c| c.name == BROKER_CONTAINER)?.image.clone()),
+        sidecars: spec.map(sidecars).unwrap_or_default(),
         running: container.is_some_and(|s| s.running.is_some()),
         started: container.and_then(|s| s.running.as_ref()?.started_at.as_ref()).map(|at| at.0),
         serving: pod.labels().get(SERVING_LABEL).is_some_and(|v| v == "true"),
@@ -720,6 +749,11 @@ fn pod_facts(pod: &Pod, nodes: &BTreeMap<String, Arc<NodeFacts>>, topology_key: 
             .filter(|c| c.status == "False")
             .map(|c| c.message.clone().unwrap_or_else(|| "no node fits".into())),
     }
+}
+
+fn sidecars(pod: &PodSpec) -> Vec<String> {
+    let native = pod.init_containers.iter().flatten().filter(|it| it.restart_policy.as_deref() == Some("Always"));
+    native.chain(&pod.containers).map(|it| it.name.clone()).filter(|name| name != BROKER_CONTAINER).collect()
 }
 
 /// Is the node cordoned, or does a NoExecute taint evict this pod? A taint that the pod tolerates for ever does not

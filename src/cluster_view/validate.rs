@@ -269,6 +269,8 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         frozen = true;
         blockers.push(Blocker { reason: Reason::SecretMissing, message: missing.clone() });
     }
+    frozen |= observed.client_tls.unloadable.is_some();
+    blockers.extend(observed.client_tls.blocker().into_iter().chain(observed.outgoing_tls_problem.clone()));
     if let Some(Err(problem)) = observed.secrets.given_user.as_ref().filter(|_| !mqc.spec.hibernate) {
         // A pod's template may name the default user.
         frozen |= observed.secrets.default_user().is_none();

@@ -2,14 +2,11 @@
 
 use k8s_openapi::ByteString;
 
-use super::*;
+use super::{ca_overlap::issue, *};
 
 fn put_secret(world: &World, name: &str, cas: &str) {
-    let value = |text: &str| json!(ByteString(text.into()));
-    let data = json!({ "tls.crt": value("certificate"), "tls.key": value("key"), "ca.crt": value(cas) });
-    let metadata = json!({ "name": name, "namespace": "shop" });
-    let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data });
-    world.api.put(&format!("{SECRETS}{name}"), secret);
+    issue(world, name);
+    world.api.change(&format!("{SECRETS}{name}"), |it| it["data"]["ca.crt"] = encoded(cas));
 }
 
 pub fn field(world: &World, secret: &str, key: &str) -> String {
@@ -37,15 +34,17 @@ fn upgrade_brokers(world: &World) {
 #[tokio::test]
 async fn the_connection_secret_trusts_the_certificate_that_clients_see() {
     let world = World::new(json!({ "listeners": { "clientTLS": { "secretName": "clients" } } }));
-    let block = |kind: &str| format!("-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n");
-    let as_saved = format!("\u{feff}{}{}", block("CERTIFICATE"), block("PRIVATE KEY")).replace('\n', "\r\n");
+    let ca = holdfast::certificates::new_ca("issuer", world.now()).expect("a CA");
+    let as_saved = format!("\u{feff}{}{}", ca.certificate, ca.key).replace('\n', "\r\n");
     put_secret(&world, "clients", &as_saved);
     world.settle().await;
     let own = field(&world, "demo-tls", "ca.crt");
-    assert_eq!(field(&world, "demo-default-user", "ca.crt"), format!("{own}{}", block("CERTIFICATE")));
+    assert_eq!(field(&world, "demo-default-user", "ca.crt"), format!("{own}{}", ca.certificate));
     assert_eq!(variable(&world, "HOLDFAST_CERTIFICATE_LOGIN"), Value::Null);
 
-    put_secret(&world, "clients", "");
+    world.api.change(&format!("{SECRETS}clients"), |it| it["data"]["ca.crt"] = encoded(""));
+    world.pass().await.expect("a pass");
+    world.seconds.fetch_add(600, Ordering::Relaxed);
     world.pass().await.expect("a pass");
     assert_eq!(field(&world, "demo-default-user", "ca.crt"), own);
 }
@@ -53,7 +52,7 @@ async fn the_connection_secret_trusts_the_certificate_that_clients_see() {
 #[tokio::test]
 async fn the_login_by_certificate_reaches_the_pods_with_its_own_cas() {
     let world = World::new(json!({}));
-    put_secret(&world, "logins", "authority");
+    issue(&world, "logins");
     world.settle().await;
     upgrade_brokers(&world);
     world.set_spec("listeners", json!({ "certificateLogin": { "mode": "Required", "secretName": "logins" } }));
@@ -101,7 +100,7 @@ async fn a_broker_that_would_ignore_the_login_by_certificate_stalls_the_cluster(
 async fn alternative_names_reach_the_pods_and_a_rule_for_client_ids_needs_certificates() {
     let login = json!({ "mode": "Required", "secretName": "logins", "usernameFrom": "URI" });
     let world = World::new(json!({ "listeners": { "certificateLogin": login } }));
-    put_secret(&world, "logins", "authority");
+    issue(&world, "logins");
     world.run(6).await;
     assert_eq!(variable(&world, "HOLDFAST_CERTIFICATE_LOGIN_FROM"), "uri");
     upgrade_brokers(&world);

@@ -58,6 +58,8 @@ mod simulator;
 mod stomp_mqtt;
 mod storage_class;
 mod topology;
+mod unreachable_brokers;
+mod unusable_certificates;
 mod volumes;
 
 use std::{

@@ -3,7 +3,9 @@
 use super::{fake_scheduler::running, scale_down::names, *};
 
 fn put_secret(world: &World, keys: &[&str]) {
-    let data: Value = keys.iter().map(|key| (*key, encoded("x"))).collect();
+    let pair = holdfast::certificates::new_ca("mine", world.now()).expect("a certificate");
+    let value = |key: &str| encoded(if key == "tls.key" { &pair.key } else { &pair.certificate });
+    let data: Value = keys.iter().map(|key| (*key, value(key))).collect();
     world.api.put(&format!("{SECRETS}mine"), json!({ "metadata": { "name": "mine" }, "data": data }));
 }
 

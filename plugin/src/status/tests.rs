@@ -145,6 +145,21 @@ c      orders-2-0   ready   0       2          -      25%    1.0       node";
 }
 
 #[test]
+fn clients_are_called_unserved_only_if_that_is_known() {
+    for (status, reason, line) in [
+        ("Unknown", "NoAnswer", "Clients    unknown (NoAnswer)"),
+        ("True", "CertificateExpired", "Clients    are served only without TLS (CertificateExpired)"),
+        ("False", "CertificateExpired", "Clients    are NOT served (CertificateExpired)"),
+    ] {
+        let mut facts = well();
+        let available = serde_json::from_value(condition("Available", status, reason, "")).expect("a condition");
+        facts.cluster.status.get_or_insert_default().conditions[1] = available;
+        let text = shown(&facts);
+        assert!(text.contains(line), "{text}");
+    }
+}
+
+#[test]
 fn each_problem_is_named_and_decides_the_verdict() {
     type Row = (fn(&mut Facts), bool, &'static str);
     let table: [Row; 18] = [

@@ -2,7 +2,7 @@
 //! prompt.
 
 use holdfast::{
-    api::v1alpha1::{ConditionType, VerificationResult},
+    api::v1alpha1::{ConditionType, Reason, VerificationResult},
     formats::pluralize::counted,
 };
 use jiff::Timestamp;
@@ -93,7 +93,11 @@ fn clients(report: &Report) -> String {
         Some(it) if it.status == "True" && report.operator == Operator::Absent => {
             "were served when the operator last looked".into()
         }
+        Some(it) if it.status == "True" && it.reason == Reason::CertificateExpired.to_string() => {
+            format!("are served only without TLS ({})", it.reason)
+        }
         Some(it) if it.status == "True" => "are served".into(),
+        Some(it) if it.status == "Unknown" => format!("unknown ({})", it.reason),
         Some(it) => format!("are NOT served ({})", it.reason),
     }
 }

@@ -208,6 +208,10 @@ pub enum Reason {
     SlowerThanPeers,
     /// The CA's Secret is missing, unusable or replaced, while running brokers trust the former one.
     CertificatesInvalid,
+    /// Brokers cannot load the certificate or key in a Secret that the spec names.
+    CertificateUnusable,
+    /// The certificate of `listeners.clientTLS` has expired.
+    CertificateExpired,
     /// The file of `spec.definitions` is missing, or the cluster could not take all of it; the message says what.
     DefinitionsRefused,
     /// A member's node has been unreachable for longer than `health.replaceAfterSeconds`.

@@ -66,6 +66,12 @@ pub const BOOTSTRAP_SERVERS: &str = "bootstrapServers";
 pub const BOOTSTRAP_SERVERS_TLS: &str = "bootstrapServersTLS";
 
 impl ListenersSpec {
+    /// Can clients publish and consume without TLS?
+    pub fn has_plain_listener(&self) -> bool {
+        let has_tls = |it: &ExtraListener| it.key.ends_with("TLS") || matches!(it.key, "stomps" | "mqtts");
+        self.amqp.enabled || !self.extra().iter().all(has_tls)
+    }
+
     pub fn extra(&self) -> Vec<ExtraListener> {
         let node_ports = self.service.node_ports.unwrap_or_default();
         let row = |key, port_name, port, node_port, secret_key, mut settings: Value| {

@@ -20,6 +20,9 @@ use crate::{
     reconciler::{Context, Error, blocked_reason::Blocker},
 };
 
+/// A broker opens its admin port within this time.
+const LISTENS_WITHIN: Duration = Duration::from_secs(30);
+
 /// What the operator remembers of a cluster between passes. Without it, some decisions take a little longer.
 #[derive(Clone, Default)]
 pub struct ClusterHistory {
@@ -123,7 +126,9 @@ impl ClusterHistory {
                     tracing::debug!(member = pod.name, %error, "a broker does not respond");
                     let since = *known.silent_since.get_or_insert(now);
                     known.in_row = 0;
-                    let short = now.duration_since(since).unsigned_abs() < timeout;
+                    let silence = now.duration_since(since).unsigned_abs();
+                    let short = silence < timeout;
+                    member.silence_lasts = !short && silence >= LISTENS_WITHIN;
                     member.recent = known.last.as_deref().cloned().filter(|_| short && pod.ready && !pod.going);
                 }
             }

@@ -52,7 +52,7 @@ pub async fn defer(
             cert_expiry_before_window::expiring_before(ctx, mqc, &running, opening.unwrap_or(now)).await?
     {
         restart = Restart::Begins(format!(
-            "the certificate in Secret {secret} is missing or about to expire, so all members restart"
+            "the certificate in Secret {secret} is missing, unusable or about to expire, so all members restart"
         ));
     }
     let unchanged = match restart {

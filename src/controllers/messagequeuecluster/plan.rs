@@ -44,6 +44,7 @@ mod rolling_restart;
 pub mod snapshot_restore;
 mod standby;
 mod storage_class_change;
+mod unreachable_members;
 mod zone_rebalancing;
 
 pub use bootstrap_guard::BootstrapGuard;
@@ -157,8 +158,9 @@ pub fn plan(
         return hands_off(guard, SOON);
     }
     let leaf = leaf(cluster, observed, now);
-    let (mut roll, rollout) = canary_rollout::plan(mqc, cluster, observed, leaf.id(), archives.blocks_restart, now);
-    requested_restart::add_to(&mut roll, &rollout, cluster, observed, archives.blocks_restart, now);
+    let hold = archives.blocks_restart.or(observed.certificate_blocks_restart());
+    let (mut roll, rollout) = canary_rollout::plan(mqc, cluster, observed, leaf.id(), hold, now);
+    requested_restart::add_to(&mut roll, &rollout, cluster, observed, hold, now);
     if let BootstrapGuard::Bootstrap { member, .. } = &guard {
         let is_outdated = roll.outdated.contains(member);
         archives.blocks_bootstrap = archives.restore.is_some()
@@ -199,7 +201,8 @@ pub fn plan(
         hands_off: false,
         leaf,
         allows_eviction: !status.was_bootstrapped()
-            || rolling_restart::allows_eviction(cluster, observed, removal.as_ref()),
+            || (rolling_restart::allows_eviction(cluster, observed, removal.as_ref())
+                && !observed.mounts_unloadable_secret()),
         write: &roll.write | &live.templates,
         live,
         outdated: roll.outdated,
@@ -373,7 +376,7 @@ fn staying_volumes<'a>(
     staying.filter_map(|(number, member)| Some((*number, member.volume.as_ref().filter(|volume| volume.bound)?)))
 }
 
-/// Keeps the brokers' certificate until it is due for renewal, or its names or CA change.
+/// Keeps the brokers' certificate until it is due for renewal, its names or CA change, or it is damaged.
 pub(super) fn leaf(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestamp) -> LeafPlan {
     let annotations = observed.secrets.tls.as_ref().and_then(|s| s.metadata.annotations.clone()).unwrap_or_default();
     let id = annotations.get(LEAF_ANNOTATION).filter(|id| !id.is_empty());
@@ -386,8 +389,9 @@ pub(super) fn leaf(cluster: &ValidatedCluster, observed: &ObservedCluster, now: 
         return LeafPlan::Keep { id: id.cloned().unwrap_or_default() };
     }
     let names_fit = annotations.get(NAMES_ANNOTATION) == Some(&certified_names(cluster, observed));
+    let is_usable = observed.secrets.usable_ca().is_some() && !observed.client_tls.is_own_unloadable;
     match id {
-        Some(id) if in_time && names_fit && observed.secrets.usable_ca().is_some() => LeafPlan::Keep { id: id.clone() },
+        Some(id) if in_time && names_fit && is_usable => LeafPlan::Keep { id: id.clone() },
         // Running brokers get the new files from the kubelet within two minutes, and load them without a restart.
         Some(id) => LeafPlan::Issue { id: id.clone() },
         None => LeafPlan::Issue { id: now.as_millisecond().to_string() },

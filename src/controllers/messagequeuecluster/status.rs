@@ -115,7 +115,7 @@ pub async fn report(
 
 /// Did something change that people or programs wait for? The status is then written at once.
 fn is_urgent(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus) -> bool {
-    let differs = |type_| before.is(type_) != after.is(type_);
+    let differs = |type_| before.condition(type_).map(|it| &it.status) != after.condition(type_).map(|it| &it.status);
     before.cluster_id != after.cluster_id
         || before.founder != after.founder
         || before.replication != after.replication
@@ -171,6 +171,7 @@ pub fn next(
     let observed = &observed.with_recent_health();
     let mut status = mqc.status_or_default();
     let cluster = validation.cluster.as_ref();
+    let is_unseen = status.was_bootstrapped() && !observed.unseen().is_empty();
     status.observed_generation = mqc.metadata.generation;
     status.selector = Some(mqc.names().selector_string());
     if outcome.applied
@@ -198,6 +199,9 @@ pub fn next(
         let member = |n: &u32| {
             let mut member = member_status(cluster.names.pod(*n), observed.members.get(n), id, &former);
             member.zone = member.zone.or_else(|| cluster.places.present_zone(*n).map(str::to_owned));
+            // The kubelet asks the broker too.
+            let pod = observed.members.get(n).and_then(|it| it.pod.as_ref());
+            member.ready |= is_unseen && pod.is_some_and(|pod| pod.ready && !pod.going);
             if cluster.going == Some(*n) {
                 member.state = Some("leaving".into());
             }
@@ -226,7 +230,7 @@ pub fn next(
         true => canary_rollout::suspended(status.rollout.take()),
         false => plan.rollout.status.clone().or(status.rollout.take().filter(|_| is_rejected)),
     };
-    status.quorum = Some(quorum(observed));
+    status.quorum = (!is_unseen).then(|| quorum(observed));
     status.failovers = Some(failovers(observed, status.failovers.take().unwrap_or_default()));
     status.small_queue_wait = small_queue_wait(status.small_queue_wait.take(), observed, plan, outcome, now);
     status.decisions = decisions(&status.decisions, plan, outcome, done, now);

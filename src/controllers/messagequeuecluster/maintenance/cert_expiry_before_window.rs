@@ -11,6 +11,7 @@ use kube::Api;
 use crate::{
     api::v1alpha1::{ListenersSpec, MessageQueueCluster, MessageQueueClusterSpec},
     certificates,
+    cluster_view::observe::{SecretFacts, client_tls},
     reconciler::{Context, Error, ErrorContext, elapsed},
     secrets::text,
 };
@@ -25,7 +26,8 @@ fn mounted(listeners: &ListenersSpec) -> Vec<(&str, &'static str)> {
     served.into_iter().chain(trusted).collect()
 }
 
-/// The name of a Secret whose certificate does not last. One that is gone counts too, since no pod could start with it.
+/// The name of a Secret whose certificate does not last. One that is gone or cannot be loaded counts too, since no pod
+/// could start with it.
 pub async fn expiring_before(
     ctx: &Context,
     mqc: &MessageQueueCluster,
@@ -35,6 +37,13 @@ pub async fn expiring_before(
     let api = Api::<Secret>::namespaced(ctx.client.clone(), &mqc.namespace_or_default());
     let (mut replaced, wanted) = (mounted(&running.listeners), mounted(&mqc.spec.listeners));
     replaced.retain(|it| !wanted.contains(it));
+    if !replaced.is_empty() {
+        let running = MessageQueueCluster { spec: running.clone(), ..mqc.clone() };
+        let unloadable = client_tls::read(ctx, &running, &SecretFacts::default()).await?.unloadable;
+        if let Some(secret) = unloadable.filter(|it| replaced.iter().any(|(name, _)| *name == it.name)) {
+            return Ok(Some(secret.name));
+        }
+    }
     for (name, key) in replaced {
         let secret = api.get_opt(name).await.doing(|| format!("cannot read Secret {name}"))?;
         let expiry = secret.and_then(|secret| certificates::first_expiry(&text(&secret, key)?));

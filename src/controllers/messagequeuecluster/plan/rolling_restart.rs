@@ -132,12 +132,14 @@ pub fn plan_restart(
     if roll.removal.is_some() {
         return roll;
     }
-    let Some(next) = next_candidate(cluster, observed, gate, &candidates) else { return roll };
+    let cut_off = super::unreachable_members::next(cluster, observed, leaf);
+    let cut_off = candidates.iter().find(|it| Some(it.number) == cut_off && it.pod_differs);
+    let Some(next) = cut_off.or_else(|| next_candidate(cluster, observed, gate, &candidates)) else { return roll };
     let broken = next.broken && !spoiled_others(&candidates, next);
-    let failed = gate.failed.contains(&next.number);
+    let failed = gate.failed.contains(&next.number) || cut_off.is_some();
     let check = if failed { others_unready } else { others_unfit };
     let unfit = || check(&cluster.names, &cluster.members, observed, next.number);
-    let closed = gate.closed.clone().filter(|_| !(broken && gate.exempt.contains(&next.number)));
+    let closed = gate.closed.clone().filter(|_| cut_off.is_none() && !(broken && gate.exempt.contains(&next.number)));
     let why = closed.or_else(|| (!broken).then(|| hold.map(str::to_owned).or_else(unfit)).flatten());
     let name = cluster.names.pod(next.number);
     if let Some(why) = why {

@@ -25,6 +25,7 @@ mod authentication;
 mod backups;
 mod progressing;
 mod slow_members;
+mod unreachable_brokers;
 mod unreachable_nodes;
 mod zone_fault_tolerance;
 
@@ -32,6 +33,7 @@ use super::planned_downtime::PlannedDowntime;
 use alarms::{publishers_wait, transient_queues_full};
 pub use archives::ArchiveFindings;
 pub use progressing::progressing;
+use unreachable_brokers::{never_reached, state_unknown};
 use unreachable_nodes::members_not_ready;
 use zone_fault_tolerance::would_stop;
 
@@ -95,6 +97,9 @@ pub fn all(inputs: &ConditionInputs<'_>) -> Vec<(ConditionType, ConditionState)>
 /// Is the whole spec in effect? Unless the cluster is hibernated, a standby or handed over, it then also serves clients.
 pub fn ready(p: &ConditionInputs<'_>) -> ConditionState {
     match not_ready(p).or_else(|| publishers_wait(p.observed)).or_else(|| deferred(p)) {
+        Some((Reason::NoAnswer, message)) if is_unseen(p) => {
+            ConditionState::new(ConditionStatus::Unknown, Reason::NoAnswer, message)
+        }
         Some((reason, message)) => ConditionState::new(ConditionStatus::False, reason, message),
         None if p.cluster.is_some_and(|c| c.hibernate) => {
             ConditionState::new(ConditionStatus::True, Reason::Hibernated, "no broker runs; the volumes are kept")
@@ -112,6 +117,19 @@ pub fn ready(p: &ConditionInputs<'_>) -> ConditionState {
             let message = format!("{count} of {} ready{fewer}{unknown}{past}", there_are(count, "member"));
             ConditionState::new(ConditionStatus::True, Reason::AllMembersReady, message)
         }
+    }
+}
+
+/// Might the cluster serve, although no broker says so?
+fn is_unseen(p: &ConditionInputs<'_>) -> bool {
+    p.was_bootstrapped && !p.observed.unseen().is_empty()
+}
+
+/// Brokers that run but cannot be reached, if that hides the cluster's state or keeps it from forming.
+fn unreachable(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
+    match p.was_bootstrapped {
+        true => state_unknown(p.observed),
+        false => never_reached(p.observed),
     }
 }
 
@@ -250,6 +268,9 @@ fn incomplete(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Re
     if p.waking && !unready.is_empty() {
         let message = format!("the brokers start again; not ready: {}", unready.join(", "));
         return problem.or(Some((Reason::Hibernated, message)));
+    }
+    if let Some(unreachable) = unreachable(p) {
+        return problem.or(Some(unreachable));
     }
     match &p.plan.guard {
         BootstrapGuard::Wait(what) => return problem.or_else(|| Some((Reason::WaitingForMembers, what.clone()))),
@@ -459,24 +480,24 @@ fn serving(p: &ConditionInputs<'_>) -> ConditionState {
     let serving = p.observed.members.values().filter(|m| m.pod.as_ref().is_some_and(|pod| pod.ready && pod.serving));
     let serving = serving.count();
     let pods = p.observed.members.values().filter(|m| m.pod.is_some()).count();
+    if let Some((reason, message)) = state_unknown(p.observed).filter(|_| p.was_bootstrapped) {
+        return ConditionState::new(ConditionStatus::Unknown, reason, message);
+    }
     match (p.observed.quorum_member(), p.observed.health().count()) {
         (Some(_), _) if serving > 0 => match publishers_wait(p.observed) {
             Some((reason, message)) => ConditionState::new(ConditionStatus::False, reason, message),
-            None => ConditionState::new(
-                ConditionStatus::True,
-                Reason::Quorum,
-                format!("the cluster has a quorum; {} ready for connections", there_are(serving, "member")),
-            ),
+            None => without_tls(p).unwrap_or_else(|| {
+                ConditionState::new(
+                    ConditionStatus::True,
+                    Reason::Quorum,
+                    format!("the cluster has a quorum; {} ready for connections", there_are(serving, "member")),
+                )
+            }),
         },
         (Some(_), _) => ConditionState::new(
             ConditionStatus::False,
             Reason::WaitingForMembers,
             "no pod is ready to accept connections",
-        ),
-        (None, 0) if serving > 0 => ConditionState::new(
-            ConditionStatus::Unknown,
-            Reason::NoAnswer,
-            "no broker responds to the operator, though pods are Ready; is port 5690 open to it?",
         ),
         (None, _) if !p.was_bootstrapped => {
             ConditionState::new(ConditionStatus::False, Reason::Bootstrapping, "the cluster is not bootstrapped yet")
@@ -487,6 +508,16 @@ fn serving(p: &ConditionInputs<'_>) -> ConditionState {
             format!("no quorum: responses came from {answers} of {}", counted(pods, "broker")),
         ),
     }
+}
+
+/// `Available` of a cluster that has a quorum, and presents an expired certificate.
+fn without_tls(p: &ConditionInputs<'_>) -> Option<ConditionState> {
+    let expiry = p.observed.client_tls.expiry().filter(|_| p.observed.serves_expired_certificate())?;
+    let (status, who) = match p.cluster?.listeners.has_plain_listener() {
+        true => (ConditionStatus::True, "clients can connect only without TLS"),
+        false => (ConditionStatus::False, "clients cannot connect"),
+    };
+    Some(ConditionState::new(status, Reason::CertificateExpired, format!("{who}: {expiry}")))
 }
 
 /// Does something need attention, even if the cluster serves?
@@ -517,6 +548,9 @@ fn attention(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     }
     if let Some(problem) = lasting_problems(p, cluster).into_iter().next() {
         return Some(problem);
+    }
+    if let Some(unreachable) = unreachable(p).filter(|_| !cluster.hibernate && !p.waking) {
+        return Some(unreachable);
     }
     if let Some(failure) = p.failure.as_ref().filter(|_| p.failure_lasts) {
         return Some((Reason::ApplyFailed, failure.clone()));
@@ -572,7 +606,9 @@ fn lost(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Reason, 
         return Some((found.reason, found.message));
     }
     if p.observed.quorum_member().is_none() && !p.observed.members.is_empty() && !p.waking {
-        return Some((Reason::QuorumLost, "no member has a quorum".into()));
+        let why = never_reached(p.observed).map(|(_, why)| format!("; {why}")).unwrap_or_default();
+        return state_unknown(p.observed)
+            .or_else(|| Some((Reason::QuorumLost, format!("no member has a quorum{why}"))));
     }
     let quarantined = p.observed.health().filter(|(_, h)| h.groups.quarantined > 0);
     let quarantined: Vec<String> =
@@ -607,7 +643,7 @@ fn not_retained_yet(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Opti
 
 /// Present only while the spec is not in effect (kstatus).
 pub fn reconciling(p: &ConditionInputs<'_>) -> Option<ConditionState> {
-    if stalled(p).is_some() || p.cluster.is_some_and(|c| c.paused) {
+    if stalled(p).is_some() || p.cluster.is_some_and(|c| c.paused) || (is_unseen(p) && !p.changed && !p.waking) {
         return None;
     }
     let (reason, message) = not_ready(p)?;
@@ -683,7 +719,7 @@ pub fn zone_fault_tolerant(p: &ConditionInputs<'_>) -> ConditionState {
         return no(found.reason, found.message);
     }
     let answers: Vec<_> = p.observed.health().collect();
-    if answers.is_empty() || !p.was_bootstrapped {
+    if answers.is_empty() || !p.was_bootstrapped || is_unseen(p) {
         return ConditionState::new(ConditionStatus::Unknown, Reason::NoAnswer, "no broker can say yet");
     }
     let zones: Vec<Option<&str>> =

@@ -1,8 +1,8 @@
 //! Computes the condition `Progressing`, which says what the operator is changing or waiting for.
 
 use super::{
-    super::super::plan::BootstrapGuard, ConditionInputs, awaited, beginning, catching_up, members_not_ready, resizing,
-    standing_by, still_running, unready, updating,
+    super::super::plan::BootstrapGuard, ConditionInputs, awaited, beginning, catching_up, is_unseen, members_not_ready,
+    resizing, standing_by, still_running, unready, updating,
 };
 use crate::{
     api::v1alpha1::Reason,
@@ -24,6 +24,9 @@ fn idle(p: &ConditionInputs<'_>) -> ConditionState {
     let no = |reason, message: String| ConditionState::new(ConditionStatus::False, reason, message);
     match p.cluster {
         Some(cluster) if cluster.paused => no(Reason::Idle, format!("{nothing}, since spec.paused is true")),
+        Some(cluster) if is_unseen(p) && !cluster.hibernate => {
+            no(Reason::NoAnswer, format!("{nothing}, since the operator cannot reach the brokers"))
+        }
         Some(cluster) if p.was_bootstrapped && !cluster.hibernate => match unready(p, cluster) {
             unready if unready.is_empty() => no(Reason::Idle, nothing.into()),
             unready => {

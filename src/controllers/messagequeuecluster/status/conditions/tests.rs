@@ -265,6 +265,7 @@ fn ready_gives_the_most_important_reason() {
             Scene::healthy().with(|s| {
                 s.silence(1);
                 s.silence(2);
+                s.pod(2).ready = false;
                 s.answer(0).quorum = false;
             }),
             (False, Reason::QuorumLost),
