@@ -14,12 +14,13 @@ use k8s_openapi::{
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
 };
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use crate::{
     api::v1alpha1::Names,
     broker_admin::ADMIN_PORT,
-    cluster_view::validate::ValidatedCluster,
+    cluster_view::{broker_settings::broker_overrides, validate::ValidatedCluster},
     formats::quantity::{quantity, quantity_bytes},
     pods::{
         env_and_volumes::{PodParts, secret_source},
@@ -43,7 +44,7 @@ const RETRIES: u32 = 4;
 /// the message about a damaged snapshot. A verification has its own deadline.
 const VERIFICATION_RETRIES: u32 = i32::MAX as u32;
 /// Upper limit for the requests of a Job's pod, which only reads and sends. There may be no node with capacity for a
-/// whole member.
+/// whole member. A LimitRange may raise them when the Job is written.
 const RESERVED: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "256Mi")];
 /// Fields of the user's pod template that also apply to Jobs.
 const PLACEMENT: [&str; 7] = [
@@ -157,16 +158,27 @@ fn placement(overrides: &Value) -> Value {
 
 fn program(cluster: &ValidatedCluster, name: &str, args: &[String], parts: &PodParts) -> Container {
     let template = &cluster.template;
+    let base = broker_container(name, &template.image, template.image_pull_policy);
     Container {
         // Kubernetes expands `$(VAR)` in arguments, and reads `$$` as one dollar.
         args: Some(args.iter().map(|arg| arg.replace('$', "$$")).collect()),
         // The last log lines appear in the pod's status. From there, the operator copies them to its own objects.
         termination_message_policy: Some("FallbackToLogsOnError".into()),
-        resources: Some(resources(&template.resources)),
+        resources: Some(resources(&as_in_members(cluster, "resources", &template.resources))),
+        security_context: as_in_members(cluster, "securityContext", &base.security_context),
         env: (!parts.env.is_empty()).then(|| parts.env.clone()),
         volume_mounts: Some(parts.mounts.clone()),
-        ..broker_container(name, &template.image, template.image_pull_policy)
+        ..base
     }
+}
+
+/// A field of the broker's container with the user's overrides, which a quota or an admission policy may demand.
+fn as_in_members<T: Clone + Serialize + DeserializeOwned>(cluster: &ValidatedCluster, field: &str, own: &T) -> T {
+    let broker = broker_overrides(cluster.template.overrides.as_ref().filter(|_| !cluster.frozen));
+    let Some(overrides) = broker.and_then(|broker| broker.get(field)) else { return own.clone() };
+    let mut merged = json!(own);
+    merge(&mut merged, overrides);
+    serde_json::from_value(merged).unwrap_or_else(|_| own.clone())
 }
 
 /// The Job's limits are those of the members. It also requests every resource that the members request or limit,

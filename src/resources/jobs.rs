@@ -5,6 +5,7 @@ use kube::{Api, api::DeleteParams};
 
 use crate::reconciler::{Context, Error, ErrorContext};
 
+pub(super) mod limit_ranges;
 pub mod observe;
 
 /// The container that does a Job's work.

@@ -14,7 +14,7 @@ use kube::{
 };
 use serde_json::json;
 
-use super::rendered_object::Object;
+use super::{jobs::limit_ranges, rendered_object::Object};
 use crate::{
     api::v1alpha1::{MANAGER, MEMBER_LABEL},
     reconciler::{Context, Error, ErrorContext},
@@ -81,7 +81,7 @@ impl From<&ObjectMeta> for Version {
 }
 
 /// Writes an object of `owner`. An existing object is changed only if it belongs to the owner. With [`Basis::Read`], it
-/// must also have the version that was read.
+/// must also have the version that was read. A Job is first fitted to the namespace's LimitRanges.
 pub async fn write(
     ctx: &Context,
     namespace: &str,
@@ -101,6 +101,9 @@ pub async fn write(
             }
         };
         let (mut body, mut params) = (object.body.clone(), PatchParams::apply(MANAGER));
+        if kind == "Job" {
+            limit_ranges::fit(ctx, namespace, &mut body).await?;
+        }
         if let Some(Version { uid, resource_version }) = present {
             // The API server refuses the patch if the object has another UID or version.
             body["metadata"]["uid"] = json!(uid);

@@ -10,6 +10,7 @@ use http::Method;
 
 use super::*;
 
+mod admission;
 mod archive;
 mod interrupted;
 mod lost_messages;

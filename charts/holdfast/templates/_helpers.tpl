@@ -104,6 +104,10 @@ vhosts users permissions topicpermissions queues exchanges bindings policies ope
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, create, patch, delete]
+# A Job asks for the least that the namespace's LimitRanges admit.
+- apiGroups: [""]
+  resources: [limitranges]
+  verbs: [list]
 # The operator deletes a member's objects when the member is removed. It also changes the owner of volumes that are to
 # be deleted with their cluster, and of objects that an earlier cluster has left. Some API servers, such as OpenShift's,
 # allow that only to those who may also delete the object.

@@ -8,7 +8,7 @@ use std::{
 use jiff::Timestamp;
 use k8s_openapi::api::{
     batch::v1::Job,
-    core::v1::{ContainerStateTerminated, ContainerStatus, Pod},
+    core::v1::{ContainerStateTerminated, ContainerStatus, Event, Pod},
 };
 use kube::{Api, ResourceExt, api::ListParams};
 
@@ -52,7 +52,7 @@ pub struct Loaders {
     pub running: BTreeSet<String>,
 }
 
-/// A Job gets its pod within this time, unless a quota or policy refuses the pod. Only the Job's Events would say so.
+/// A Job gets its pod within this time, unless a quota or policy refuses the pod. Only the Job's Events say so.
 const POD_TIMEOUT: Duration = Duration::from_secs(30);
 /// A snapshot's volume counts as unavailable after this time. The kubelet reports a failure every two minutes, so two
 /// attempts have failed.
@@ -106,6 +106,11 @@ pub async fn loaders(
     let of_job = |pod: &&Pod, job: &str| {
         pod.metadata.owner_references.iter().flatten().any(|owner| owner.kind == "Job" && owner.name == job)
     };
+    let mut rejections = BTreeMap::new();
+    for job in &jobs {
+        let own = Vec::from_iter(pods.iter().filter(|pod| of_job(pod, &job.name_any())));
+        rejections.extend(rejection(ctx, job, &own, now).await.map(|why| (job.name_any(), why)));
+    }
     let facts = |job: &Job| {
         let name = job.name_any();
         let has = |type_: &str| {
@@ -118,19 +123,13 @@ pub async fn loaders(
         let blank = damage.take_if(|said| lacks_manifest(said)).map(|_| blank(storage_class.as_deref()));
         let no_volume = blank.clone().or_else(|| own().find_map(|pod| no_volume(pod, now)));
         let succeeded = has("Complete") || own().any(|pod| success(pod).is_some());
-        let no_pod = || {
-            let created = job.metadata.creation_timestamp.as_ref()?.0;
-            let is_refused = own().next().is_none() && elapsed(created, now) >= POD_TIMEOUT;
-            is_refused
-                .then(|| format!("it has no pod; this says why: kubectl describe job {name} --namespace {namespace}"))
-        };
         let problem = blank.clone().or_else(|| own().find_map(pod_problem)).or_else(|| no_volume.clone());
         LoaderFacts {
             succeeded,
             failed: has("Failed") && !succeeded,
             has_sidecar: own().any(has_sidecar),
             began: own().flat_map(containers).any(has_run),
-            problem: problem.or_else(no_pod).filter(|_| !succeeded),
+            problem: rejections.get(&name).cloned().or(problem).filter(|_| !succeeded),
             evicted: own().find_map(eviction),
             no_volume,
             damage,
@@ -150,6 +149,32 @@ pub async fn loaders(
         jobs: there.map(|job| (job.name_any(), facts(job))).collect(),
         running: pods.iter().filter(|pod| !has_ended(pod)).map(ResourceExt::name_any).collect(),
     })
+}
+
+/// Why Kubernetes does not create the Job's pod, or the claim of its volume.
+async fn rejection(ctx: &Context, job: &Job, pods: &[&Pod], now: Timestamp) -> Option<String> {
+    let (name, namespace) = (job.name_any(), job.namespace()?);
+    if elapsed(job.metadata.creation_timestamp.as_ref()?.0, now) < POD_TIMEOUT {
+        return None;
+    }
+    if pods.is_empty() {
+        let has_ended = job.status.iter().flat_map(|it| it.conditions.iter().flatten()).any(|it| it.status == "True");
+        let said = if has_ended { None } else { last_event(ctx, &namespace, &job.uid()?, "FailedCreate").await };
+        return Some(match said {
+            Some(said) => format!("it has no pod: {said}"),
+            None => format!("it has no pod; this says why: kubectl describe job {name} --namespace {namespace}"),
+        });
+    }
+    let lacks_claim = |pod: &&&Pod| pod_problem(pod).is_some_and(|why| why.contains("ephemeral volume controller"));
+    last_event(ctx, &namespace, &pods.iter().find(lacks_claim)?.uid()?, "FailedBinding").await
+}
+
+async fn last_event(ctx: &Context, namespace: &str, uid: &str, reason: &str) -> Option<String> {
+    let about = ListParams::default().fields(&format!("involvedObject.uid={uid}"));
+    let events = Api::<Event>::namespaced(ctx.client.clone(), namespace).list(&about).await;
+    let events = events.inspect_err(|error| tracing::debug!(%error, "cannot list Events")).ok()?;
+    let events = events.into_iter().filter(|event| event.reason.as_deref() == Some(reason));
+    events.max_by_key(|event| event.last_timestamp.as_ref().map(|at| at.0))?.message
 }
 
 fn has_run(container: &ContainerStatus) -> bool {
