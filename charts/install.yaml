@@ -6867,7 +6867,7 @@ spec:
               requests:
                 description: |-
                   The last ten values of each of the annotations `holdfast.dev/restart`, `holdfast.dev/restart-member` and
-                  `holdfast.dev/replace-member`, and what became of them.
+                  `holdfast.dev/replace-member` and of the plugin's own, and what became of them.
                 items:
                   description: A restart or a replacement that an annotation has asked for.
                   properties:
@@ -6899,7 +6899,9 @@ spec:
                       nullable: true
                       type: string
                     value:
-                      description: The annotation's value. It is not acted on again while it is listed here.
+                      description: |-
+                        The annotation's value, after `KEY=` for an annotation of the plugin. It is not acted on again while it is listed
+                        here.
                       type: string
                   required:
                   - kind
@@ -7790,7 +7792,9 @@ spec:
                 properties:
                   deadlineSeconds:
                     default: 3600
-                    description: Timeout of the test restore, in seconds.
+                    description: >-
+                      Timeout of the test restore, in seconds. The wait for other verifications and
+                      for repairs does not count.
                     format: int32
                     maximum: 86400.0
                     minimum: 10.0
@@ -8337,7 +8341,9 @@ spec:
                 nullable: true
                 properties:
                   cluster:
-                    description: The MessageQueueCluster that is created for it and deleted afterwards.
+                    description: >-
+                      The MessageQueueCluster that is created for it and deleted afterwards. Empty
+                      while the verification waits.
                     type: string
                   endedAt:
                     description: RFC 3339.
@@ -8549,6 +8555,9 @@ spec:
                 - Forbid
                 - Replace
                 type: string
+              deleteRetainedSnapshots:
+                nullable: true
+                type: boolean
               failedHistoryLimit:
                 default: 3
                 format: int32
@@ -8929,6 +8938,12 @@ spec:
                 - Forbid
                 - Replace
                 type: string
+              deleteRetainedSnapshots:
+                description: |-
+                  Delete the snapshots of pruned backups and failed attempts from the storage, even if their VolumeSnapshotClass
+                  has `deletionPolicy: Retain`. Snapshots of backups that were deleted in any other way stay.
+                nullable: true
+                type: boolean
               failedHistoryLimit:
                 default: 3
                 description: |-
@@ -9036,7 +9051,9 @@ spec:
                 properties:
                   deadlineSeconds:
                     default: 3600
-                    description: Timeout of the test restore, in seconds.
+                    description: >-
+                      Timeout of the test restore, in seconds. The wait for other verifications and
+                      for repairs does not count.
                     format: int32
                     maximum: 86400.0
                     minimum: 10.0
@@ -9163,7 +9180,9 @@ spec:
                 - name
                 type: object
               lastFailed:
-                description: The newest backup that failed, if it is newer than `lastCompleted`.
+                description: |-
+                  The newest backup that failed, or had a defect and was deleted, if it is newer than `lastCompleted`. It may no
+                  longer exist.
                 nullable: true
                 properties:
                   at:
@@ -11234,6 +11253,10 @@ rules:
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, create, patch, delete]
+# A Job asks for the least that the namespace's LimitRanges admit.
+- apiGroups: [""]
+  resources: [limitranges]
+  verbs: [list]
 # The operator deletes a member's objects when the member is removed. It also changes the owner of volumes that are to
 # be deleted with their cluster, and of objects that an earlier cluster has left. Some API servers, such as OpenShift's,
 # allow that only to those who may also delete the object.
@@ -11300,7 +11323,11 @@ rules:
 # operator reads it so that brokers can release the files of a backup sooner.
 - apiGroups: [snapshot.storage.k8s.io]
   resources: [volumesnapshotcontents]
-  verbs: [get]
+  verbs: [get, list]
+# The operator labels the contents that a class retains, and deletes them for a schedule with deleteRetainedSnapshots.
+- apiGroups: [snapshot.storage.k8s.io]
+  resources: [volumesnapshotcontents]
+  verbs: [patch, delete]
 ---
 # Source: holdfast/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1

@@ -632,7 +632,9 @@ spec:
                 properties:
                   deadlineSeconds:
                     default: 3600
-                    description: Timeout of the test restore, in seconds.
+                    description: >-
+                      Timeout of the test restore, in seconds. The wait for other verifications and
+                      for repairs does not count.
                     format: int32
                     maximum: 86400.0
                     minimum: 10.0
@@ -1179,7 +1181,9 @@ spec:
                 nullable: true
                 properties:
                   cluster:
-                    description: The MessageQueueCluster that is created for it and deleted afterwards.
+                    description: >-
+                      The MessageQueueCluster that is created for it and deleted afterwards. Empty
+                      while the verification waits.
                     type: string
                   endedAt:
                     description: RFC 3339.

@@ -155,6 +155,9 @@ spec:
                 - Forbid
                 - Replace
                 type: string
+              deleteRetainedSnapshots:
+                nullable: true
+                type: boolean
               failedHistoryLimit:
                 default: 3
                 format: int32
@@ -535,6 +538,12 @@ spec:
                 - Forbid
                 - Replace
                 type: string
+              deleteRetainedSnapshots:
+                description: |-
+                  Delete the snapshots of pruned backups and failed attempts from the storage, even if their VolumeSnapshotClass
+                  has `deletionPolicy: Retain`. Snapshots of backups that were deleted in any other way stay.
+                nullable: true
+                type: boolean
               failedHistoryLimit:
                 default: 3
                 description: |-
@@ -642,7 +651,9 @@ spec:
                 properties:
                   deadlineSeconds:
                     default: 3600
-                    description: Timeout of the test restore, in seconds.
+                    description: >-
+                      Timeout of the test restore, in seconds. The wait for other verifications and
+                      for repairs does not count.
                     format: int32
                     maximum: 86400.0
                     minimum: 10.0
@@ -769,7 +780,9 @@ spec:
                 - name
                 type: object
               lastFailed:
-                description: The newest backup that failed, if it is newer than `lastCompleted`.
+                description: |-
+                  The newest backup that failed, or had a defect and was deleted, if it is newer than `lastCompleted`. It may no
+                  longer exist.
                 nullable: true
                 properties:
                   at:

@@ -6819,7 +6819,7 @@ spec:
               requests:
                 description: |-
                   The last ten values of each of the annotations `holdfast.dev/restart`, `holdfast.dev/restart-member` and
-                  `holdfast.dev/replace-member`, and what became of them.
+                  `holdfast.dev/replace-member` and of the plugin's own, and what became of them.
                 items:
                   description: A restart or a replacement that an annotation has asked for.
                   properties:
@@ -6851,7 +6851,9 @@ spec:
                       nullable: true
                       type: string
                     value:
-                      description: The annotation's value. It is not acted on again while it is listed here.
+                      description: |-
+                        The annotation's value, after `KEY=` for an annotation of the plugin. It is not acted on again while it is listed
+                        here.
                       type: string
                   required:
                   - kind

@@ -59,6 +59,9 @@ rbac:
   # Allow the operator to read nodes, for their zones, and storage classes, to report a missing one. Both are
   # cluster-wide. Without these permissions the operator works, but does not know the zones.
   clusterFacts: true
+  # With clusterFacts, also allow the operator to label and delete VolumeSnapshotContents, which are cluster-wide. It needs
+  # that only for snapshot classes with deletionPolicy Retain.
+  snapshotContents: true
   # When one of watchNamespaces is deleted, keep the operator's Role until it has cleaned up there. This takes a
   # ValidatingAdmissionPolicy, which is cluster-wide, so null means the same as clusterFacts.
   protectRoles: null

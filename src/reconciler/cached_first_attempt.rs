@@ -27,7 +27,7 @@ use tokio::{
 
 use super::{Context, Error};
 use crate::{
-    api::v1alpha1::{MessageQueueBackupSchedule, MessageQueueCluster},
+    api::v1alpha1::{MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster, MessageQueueRestore},
     broker_admin::Endpoint,
 };
 
@@ -52,8 +52,11 @@ const SLOT: Duration = Duration::from_millis(250);
 pub struct Caches {
     pub responses: responses::Responses,
     pub nodes: nodes::Nodes,
-    /// Set once schedules are watched.
+    /// Each of these stores is set once its kind is watched.
     pub schedules: OnceLock<Store<MessageQueueBackupSchedule>>,
+    pub clusters: OnceLock<Store<MessageQueueCluster>>,
+    pub backups: OnceLock<Store<MessageQueueBackup>>,
+    pub restores: OnceLock<Store<MessageQueueRestore>>,
     /// Edited clusters do not queue behind those that an outage has hit.
     edited: FreshPassLimiter,
     others: FreshPassLimiter,

@@ -5,4 +5,5 @@ pub(crate) mod finalizer;
 pub mod jobs;
 pub mod ownership;
 pub mod rendered_object;
+pub mod retained_snapshots;
 pub mod volume_snapshot_checks;

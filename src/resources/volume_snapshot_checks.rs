@@ -68,6 +68,23 @@ pub fn snapshot_kind(kind: &str, plural: &str) -> ApiResource {
     ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk("snapshot.storage.k8s.io", "v1", kind), plural)
 }
 
+pub fn snapshot_contents(ctx: &Context) -> Api<DynamicObject> {
+    Api::all_with(ctx.client.clone(), &snapshot_kind("VolumeSnapshotContent", "volumesnapshotcontents"))
+}
+
+/// The VolumeSnapshotContent of a snapshot. None if it has none, or if the operator may not read it.
+pub async fn content_of(ctx: &Context, snapshot: &DynamicObject) -> Result<Option<DynamicObject>, Error> {
+    let uid = snapshot.uid().unwrap_or_default();
+    // The snapshot-controller names the content `snapcontent-UID`, but writes this name to the status only later.
+    let bound = snapshot.data["status"]["boundVolumeSnapshotContentName"].as_str();
+    let name = bound.map_or_else(|| format!("snapcontent-{uid}"), str::to_owned);
+    let found = match snapshot_contents(ctx).get_opt(&name).await {
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => None,
+        found => found.doing(|| format!("cannot read VolumeSnapshotContent {name}"))?,
+    };
+    Ok(found.filter(|content| content.data["spec"]["volumeSnapshotRef"]["uid"].as_str() == Some(uid.as_str())))
+}
+
 /// The snapshots of these backups that were deleted or are being deleted. `selector` is a label selector that finds
 /// most of the snapshots. The result is empty if the operator cannot read VolumeSnapshots.
 pub async fn gone(

@@ -12,6 +12,10 @@ use kube::runtime::{reflector, watcher};
 use super::*;
 
 mod archive;
+mod retained_snapshots;
+mod verdicts;
+
+pub use retained_snapshots::retain;
 
 const SCHEDULE: &str = "/apis/holdfast.dev/v1alpha1/namespaces/shop/messagequeuebackupschedules/nightly";
 const BACKUPS: &str = "/apis/holdfast.dev/v1alpha1/namespaces/shop/messagequeuebackups/";

@@ -18,6 +18,7 @@ mod snapshot_classes;
 mod snapshot_detection;
 mod storage_errors;
 mod verification;
+mod verification_queue;
 
 const BACKUP: &str = "/apis/holdfast.dev/v1alpha1/namespaces/shop/messagequeuebackups/first";
 const SNAPSHOTS: &str = "/apis/snapshot.storage.k8s.io/v1/namespaces/shop/volumesnapshots";

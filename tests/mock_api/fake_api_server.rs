@@ -610,6 +610,7 @@ fn is_collection(path: &str) -> bool {
         "messagequeuerestores",
         "volumesnapshots",
         "volumesnapshotclasses",
+        "volumesnapshotcontents",
         "jobs",
         "events",
         "resourcequotas",

@@ -6827,7 +6827,7 @@ spec:
               requests:
                 description: |-
                   The last ten values of each of the annotations `holdfast.dev/restart`, `holdfast.dev/restart-member` and
-                  `holdfast.dev/replace-member`, and what became of them.
+                  `holdfast.dev/replace-member` and of the plugin's own, and what became of them.
                 items:
                   description: A restart or a replacement that an annotation has asked for.
                   properties:
@@ -6859,7 +6859,9 @@ spec:
                       nullable: true
                       type: string
                     value:
-                      description: The annotation's value. It is not acted on again while it is listed here.
+                      description: |-
+                        The annotation's value, after `KEY=` for an annotation of the plugin. It is not acted on again while it is listed
+                        here.
                       type: string
                   required:
                   - kind
@@ -7751,7 +7753,9 @@ spec:
                 properties:
                   deadlineSeconds:
                     default: 3600
-                    description: Timeout of the test restore, in seconds.
+                    description: >-
+                      Timeout of the test restore, in seconds. The wait for other verifications and
+                      for repairs does not count.
                     format: int32
                     maximum: 86400.0
                     minimum: 10.0
@@ -8298,7 +8302,9 @@ spec:
                 nullable: true
                 properties:
                   cluster:
-                    description: The MessageQueueCluster that is created for it and deleted afterwards.
+                    description: >-
+                      The MessageQueueCluster that is created for it and deleted afterwards. Empty
+                      while the verification waits.
                     type: string
                   endedAt:
                     description: RFC 3339.
@@ -8511,6 +8517,9 @@ spec:
                 - Forbid
                 - Replace
                 type: string
+              deleteRetainedSnapshots:
+                nullable: true
+                type: boolean
               failedHistoryLimit:
                 default: 3
                 format: int32
@@ -8891,6 +8900,12 @@ spec:
                 - Forbid
                 - Replace
                 type: string
+              deleteRetainedSnapshots:
+                description: |-
+                  Delete the snapshots of pruned backups and failed attempts from the storage, even if their VolumeSnapshotClass
+                  has `deletionPolicy: Retain`. Snapshots of backups that were deleted in any other way stay.
+                nullable: true
+                type: boolean
               failedHistoryLimit:
                 default: 3
                 description: |-
@@ -8998,7 +9013,9 @@ spec:
                 properties:
                   deadlineSeconds:
                     default: 3600
-                    description: Timeout of the test restore, in seconds.
+                    description: >-
+                      Timeout of the test restore, in seconds. The wait for other verifications and
+                      for repairs does not count.
                     format: int32
                     maximum: 86400.0
                     minimum: 10.0
@@ -9125,7 +9142,9 @@ spec:
                 - name
                 type: object
               lastFailed:
-                description: The newest backup that failed, if it is newer than `lastCompleted`.
+                description: |-
+                  The newest backup that failed, or had a defect and was deleted, if it is newer than `lastCompleted`. It may no
+                  longer exist.
                 nullable: true
                 properties:
                   at:

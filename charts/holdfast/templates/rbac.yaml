@@ -100,7 +100,13 @@ rules:
 # operator reads it so that brokers can release the files of a backup sooner.
 - apiGroups: [snapshot.storage.k8s.io]
   resources: [volumesnapshotcontents]
-  verbs: [get]
+  verbs: [get, list]
+{{- if .Values.rbac.snapshotContents }}
+# The operator labels the contents that a class retains, and deletes them for a schedule with deleteRetainedSnapshots.
+- apiGroups: [snapshot.storage.k8s.io]
+  resources: [volumesnapshotcontents]
+  verbs: [patch, delete]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

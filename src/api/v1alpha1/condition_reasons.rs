@@ -55,6 +55,8 @@ pub enum ConditionType {
     RecoverySkipped,
     /// A Service exposes a listener outside Kubernetes in a way that is probably not meant. Present only while true.
     ExposureWarning,
+    /// The operator acts on the annotations `kubectl.holdfast.dev/*`. The plugin looks for it, since older ones do not.
+    PluginAnnotations,
 }
 
 impl fmt::Display for ConditionType {
@@ -77,6 +79,8 @@ pub enum Reason {
     Healthy,
     /// The replicas are spread so that any one zone may be lost.
     EveryQueueSpansZones,
+    /// This version of the operator has the feature.
+    Supported,
 
     // States that end without a person's help.
     /// The CRD's default, before the operator has seen the object.
@@ -316,6 +320,8 @@ pub enum Reason {
     SnapshotTroubled,
     /// A snapshot could not be taken; the message names the cause.
     SnapshotFailed,
+    /// Deleted snapshots stay in the storage, because their class has `deletionPolicy: Retain`.
+    SnapshotsRetained,
     /// The VolumeSnapshot CRDs are not installed.
     SnapshotsNotInstalled,
     /// No suitable VolumeSnapshotClass could be chosen; the message says why.

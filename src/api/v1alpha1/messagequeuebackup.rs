@@ -62,7 +62,7 @@ pub struct MessageQueueBackupSpec {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct VerificationSpec {
-    /// Timeout of the test restore, in seconds.
+    /// Timeout of the test restore, in seconds. The wait for other verifications and for repairs does not count.
     #[serde(default = "verification_deadline_seconds")]
     #[schemars(range(min = 10, max = 86400))]
     pub deadline_seconds: i32,
@@ -354,7 +354,7 @@ pub struct ArchivedBackup {
 pub struct VerificationStatus {
     #[serde(default)]
     pub result: VerificationResult,
-    /// The MessageQueueCluster that is created for it and deleted afterwards.
+    /// The MessageQueueCluster that is created for it and deleted afterwards. Empty while the verification waits.
     pub cluster: String,
     /// RFC 3339.
     pub started_at: String,

@@ -21,6 +21,10 @@ pub const SCHEDULE_LABEL: &str = "holdfast.dev/backup-schedule";
 pub const BACKUP_LABEL: &str = "holdfast.dev/backup";
 /// On a snapshot: the UID of its backup. A later backup of the same name has another one.
 pub const BACKUP_UID_LABEL: &str = "holdfast.dev/backup-uid";
+/// On a retained VolumeSnapshotContent: the namespace of its backup.
+pub const BACKUP_NAMESPACE_LABEL: &str = "holdfast.dev/backup-namespace";
+/// On a retained VolumeSnapshotContent: retention has pruned its backup, or it is from a failed attempt.
+pub const DISCARDED_LABEL: &str = "holdfast.dev/discarded";
 /// On a backup: how many backups its schedule has completed since the last one that was to be verified. This backup
 /// counts too.
 pub const SINCE_VERIFIED_ANNOTATION: &str = "holdfast.dev/backups-since-verified";
@@ -85,6 +89,11 @@ impl MessageQueueBackupStatus {
 }
 
 impl VerificationStatus {
+    /// Does it wait for a repair, or for another verification?
+    pub fn is_waiting(&self) -> bool {
+        self.result == VerificationResult::Running && self.cluster.is_empty()
+    }
+
     /// What a [failed verification](MessageQueueBackupStatus::failed_verification) says of its backup.
     pub fn describe_failure(&self) -> String {
         let found = self.message.as_deref().unwrap_or("see its status");

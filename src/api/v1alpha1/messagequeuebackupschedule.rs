@@ -85,6 +85,11 @@ pub struct MessageQueueBackupScheduleSpec {
     #[schemars(range(min = 0, max = 100))]
     pub failed_history_limit: i32,
 
+    /// Delete the snapshots of pruned backups and failed attempts from the storage, even if their VolumeSnapshotClass
+    /// has `deletionPolicy: Retain`. Snapshots of backups that were deleted in any other way stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete_retained_snapshots: Option<bool>,
+
     /// Verifies backups by test restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification: Option<ScheduledVerificationSpec>,
@@ -177,7 +182,8 @@ pub struct MessageQueueBackupScheduleStatus {
     /// The newest verified backup. `retention` never deletes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified: Option<BackupMention>,
-    /// The newest backup that failed, if it is newer than `lastCompleted`.
+    /// The newest backup that failed, or had a defect and was deleted, if it is newer than `lastCompleted`. It may no
+    /// longer exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failed: Option<BackupMention>,
     /// The backup in progress.

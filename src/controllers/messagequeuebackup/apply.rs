@@ -11,8 +11,9 @@ use std::{
 use futures::future::join_all;
 use jiff::Timestamp;
 use kube::{
-    Api, ResourceExt,
+    Api, Resource, ResourceExt,
     api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams},
+    runtime::events::EventType,
 };
 
 use super::{
@@ -27,9 +28,10 @@ use crate::{
         UNFINISHED_FINALIZER,
     },
     broker_admin::{AdminError, ArchiveBackup, Barrier, BarrierRequest},
-    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
+    reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker, status::publish_event},
     resources::{
         finalizer,
+        retained_snapshots::RetainedContents,
         volume_snapshot_checks::{member_selection, volume_snapshots},
     },
 };
@@ -91,6 +93,12 @@ pub async fn apply(
         BackupStep::Release => Ok(release(ctx, backup, observed).await),
         BackupStep::Abandon { .. } => clean_up(ctx, backup, observed).await,
     };
+    // A backup does not fail for want of labels. Its schedule tries again before it prunes the backup.
+    if matches!(plan.step, BackupStep::Release | BackupStep::Complete)
+        && let Err(error) = label_contents(ctx, backup).await
+    {
+        tracing::warn!("{error}");
+    }
     // A failed attempt is cleaned up before the status reports the failure.
     let result = match result {
         Ok(Found::Failed(why)) => clean_up(ctx, backup, observed).await.map(|_| Found::Failed(why)),
@@ -222,6 +230,10 @@ async fn hand_over(ctx: &Context, backup: &MessageQueueBackup, observed: &Observ
     Ok(Found::Nothing)
 }
 
+async fn label_contents(ctx: &Context, backup: &MessageQueueBackup) -> Result<RetainedContents, Error> {
+    RetainedContents::label(ctx, &backup.namespace().unwrap_or_default(), &backup.uid().unwrap_or_default()).await
+}
+
 fn snapshots(ctx: &Context, backup: &MessageQueueBackup) -> Api<DynamicObject> {
     Api::namespaced_with(ctx.client.clone(), &backup.namespace().unwrap_or_default(), &volume_snapshots())
 }
@@ -294,6 +306,11 @@ async fn end_holds(ctx: &Context, backup: &MessageQueueBackup, cluster: &BackedU
 
 async fn clean_up(ctx: &Context, backup: &MessageQueueBackup, observed: &ObservedBackup) -> Result<Found, Error> {
     release(ctx, backup, observed).await;
+    if !observed.snapshots.is_empty()
+        && let Some(note) = label_contents(ctx, backup).await?.discard(ctx).await?
+    {
+        publish_event(ctx, &backup.object_ref(&()), EventType::Warning, Reason::SnapshotsRetained, &note).await;
+    }
     let api = snapshots(ctx, backup);
     for name in observed.snapshots.iter().filter(|(_, facts)| !facts.going).map(|(name, _)| name) {
         match api.delete(name, &DeleteParams::background()).await {

@@ -28,6 +28,7 @@ mod snapshot_errors;
 mod status;
 pub mod unpin_deleted_backups;
 pub mod verification;
+mod verification_queue;
 mod watch;
 
 /// One pass over one backup. Each step is in the status before it is taken, so that another operator process can

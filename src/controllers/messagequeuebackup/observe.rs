@@ -25,7 +25,7 @@ use crate::{
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::{
         backup_restore_rerun_guard::is_copied_backup,
-        volume_snapshot_checks::{snapshot_kind, volume_snapshots},
+        volume_snapshot_checks::{content_of, volume_snapshots},
     },
 };
 
@@ -220,29 +220,16 @@ async fn snapshots(
     if matches!(phase, BackupPhase::Cutting | BackupPhase::Finishing) {
         for snapshot in &found {
             let Some(facts) = snapshots.get_mut(&snapshot.name_any()) else { continue };
+            // The content shows more than a second earlier that the snapshot is taken. Brokers can then release their
+            // files sooner.
             if !facts.ready_to_use
-                && let Some(content) = content(ctx, snapshot).await
+                && let Ok(Some(content)) = content_of(ctx, snapshot).await
             {
                 heard_early(facts, &content, phase);
             }
         }
     }
     Ok(Some(snapshots))
-}
-
-/// Reads the VolumeSnapshotContent, because the time at which the snapshot was taken appears there more than a second
-/// earlier than in the VolumeSnapshot. Brokers can then release their files sooner. None if the operator may not read
-/// it.
-async fn content(ctx: &Context, snapshot: &DynamicObject) -> Option<DynamicObject> {
-    let uid = snapshot.uid()?;
-    // The snapshot-controller names the content `snapcontent-UID`, but writes this name to the status only later.
-    let bound = snapshot.data["status"]["boundVolumeSnapshotContentName"].as_str();
-    let name = bound.map_or_else(|| format!("snapcontent-{uid}"), str::to_owned);
-    let kind = snapshot_kind("VolumeSnapshotContent", "volumesnapshotcontents");
-    let found = Api::<DynamicObject>::all_with(ctx.client.clone(), &kind).get_opt(&name).await;
-    let found =
-        found.inspect_err(|error| tracing::debug!(content = name, %error, "cannot read a VolumeSnapshotContent"));
-    found.ok()?.filter(|content| content.data["spec"]["volumeSnapshotRef"]["uid"].as_str() == Some(uid.as_str()))
 }
 
 /// Reads from the VolumeSnapshotContent when the snapshot was taken, and during `Cutting` also whether the copy is

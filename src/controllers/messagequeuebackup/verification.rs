@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{
     Api, Resource, ResourceExt,
     api::{DeleteParams, PostParams, Preconditions},
@@ -13,11 +14,12 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::status::completed;
+use super::{status::completed, verification_queue};
 use crate::{
     api::v1alpha1::{
-        BackedUpCluster, BackupTotals, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupStatus,
-        MessageQueueCluster, Reason, StoreCredentials, VERIFICATION_LABEL, VerificationResult, VerificationStatus,
+        BACKUP_UID_LABEL, BackedUpCluster, BackupTotals, ConditionType, LeftOut, MessageQueueBackup,
+        MessageQueueBackupStatus, MessageQueueCluster, Names, Reason, StoreCredentials, VERIFICATION_LABEL,
+        VerificationResult, VerificationStatus,
     },
     formats::quantity::quantity_bytes,
     pods::{inherit_mesh_and_identity, pod_template::merge::merge},
@@ -27,15 +29,23 @@ use crate::{
         elapsed,
         status::{publish_event, write_status},
     },
-    resources::{backup_restore_rerun_guard::ended, jobs::observe::BLANK, volume_snapshot_checks::existing_class},
+    resources::{
+        backup_restore_rerun_guard::ended,
+        jobs::observe::BLANK,
+        volume_snapshot_checks::{existing_class, gone},
+    },
 };
 
 /// Time between two checks of the verifying cluster.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Time between two checks whether it is a verification's turn.
+const QUEUE_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VerificationStep {
     Nothing,
+    /// Record what the verification waits for, and delete its cluster. It starts from scratch afterwards.
+    Queue(VerificationStatus),
     /// Record in the status that the verification begins. The next pass creates the cluster.
     Begin(VerificationStatus),
     /// Create the cluster, also if it was deleted.
@@ -55,14 +65,23 @@ pub async fn advance(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp)
     let clusters = Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
     let read = async |name: &str| clusters.get_opt(name).await.doing(|| format!("cannot read cluster {name}"));
     let (original, found) = (read(&backup.spec.cluster.name).await?, read(&name).await?);
+    let is_name_free = found.is_none();
     // A cluster that has the expected name but was not made for this verification is neither used nor deleted.
     let found = found.filter(|cluster| is_of(backup, cluster));
     if [&original, &found].into_iter().flatten().any(|cluster| !ctx.manages(cluster)) {
         return Ok(Action::await_change());
     }
-    let step = step(backup, found.as_ref(), now);
+    let step = unless_hindered(ctx, backup, step(backup, found.as_ref(), now), now).await?;
+    if is_name_free && matches!(step, VerificationStep::Nothing | VerificationStep::Queue(_)) {
+        delete_claim(ctx, backup).await?;
+    }
     match step {
         VerificationStep::Nothing => return Ok(Action::await_change()),
+        VerificationStep::Queue(status) => {
+            record(ctx, backup, status).await?;
+            let Some(cluster) = found else { return Ok(Action::requeue(QUEUE_INTERVAL)) };
+            delete(&clusters, &cluster).await?;
+        }
         VerificationStep::Begin(status) => record(ctx, backup, status).await?,
         VerificationStep::Make => {
             let mut backed_up = backup.clone();
@@ -95,14 +114,60 @@ pub async fn advance(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp)
             publish_event(ctx, &backup.object_ref(&()), type_, reason, &message).await;
         }
         VerificationStep::Remove => {
-            let this = Preconditions { uid: found.and_then(|cluster| cluster.uid()), resource_version: None };
-            match clusters.delete(&name, &DeleteParams::background().preconditions(this)).await {
-                Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
-                other => drop(other.doing(|| format!("cannot delete cluster {name}"))?),
+            if let Some(cluster) = &found {
+                delete(&clusters, cluster).await?;
             }
         }
     }
     Ok(Action::requeue(POLL_INTERVAL))
+}
+
+/// Replaces a step of an open verification if the backup has lost its data, or if it is not its turn.
+async fn unless_hindered(
+    ctx: &Context,
+    backup: &MessageQueueBackup,
+    step: VerificationStep,
+    now: Timestamp,
+) -> Result<VerificationStep, Error> {
+    if !matches!(step, VerificationStep::Begin(_) | VerificationStep::Make | VerificationStep::Wait(_)) {
+        return Ok(step);
+    }
+    let new = || VerificationStatus { started_at: now.to_string(), ..VerificationStatus::default() };
+    let before = backup.status_or_default().verification.unwrap_or_else(new);
+    let own = format!("{BACKUP_UID_LABEL}={}", backup.uid().unwrap_or_default());
+    let gone = gone(ctx, &backup.namespace().unwrap_or_default(), &own, std::slice::from_ref(backup)).await?;
+    if let message @ Some(_) = backup.integrity(&gone).loss() {
+        let (result, ended_at) = (VerificationResult::Failed, Some(now.to_string()));
+        return Ok(VerificationStep::End(VerificationStatus { result, ended_at, message, ..before }));
+    }
+    Ok(match verification_queue::reason_to_wait(ctx, backup, now).await? {
+        Some(why) => {
+            let message = Some(format!("waiting: {why}"));
+            VerificationStep::Queue(VerificationStatus { cluster: String::new(), message, ..before })
+        }
+        None => step,
+    })
+}
+
+async fn delete<K: Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned>(
+    api: &Api<K>,
+    object: &K,
+) -> Result<(), Error> {
+    let (name, this) = (object.name_any(), Preconditions { uid: object.uid(), resource_version: None });
+    match api.delete(&name, &DeleteParams::background().preconditions(this)).await {
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
+        other => other.map(drop).doing(|| format!("cannot delete {name} after the verification")),
+    }
+}
+
+/// Deletes the claim of a cluster that was deleted before it had become the claim's owner.
+async fn delete_claim(ctx: &Context, backup: &MessageQueueBackup) -> Result<(), Error> {
+    let names = Names { cluster: backup.verification_cluster(), namespace: backup.namespace().unwrap_or_default() };
+    let (api, name) = (Api::<PersistentVolumeClaim>::namespaced(ctx.client.clone(), &names.namespace), names.volume(0));
+    match api.get_opt(&name).await.doing(|| format!("cannot read claim {name}"))? {
+        Some(claim) if claim.metadata.deletion_timestamp.is_none() => delete(&api, &claim).await,
+        _ => Ok(()),
+    }
 }
 
 /// What the cluster has restored from an archive, whose writer counts no messages.
@@ -153,7 +218,7 @@ pub fn step(backup: &MessageQueueBackup, cluster: Option<&MessageQueueCluster>, 
             VerificationStep::Nothing
         };
     }
-    let Some(verification) = status.verification else {
+    let Some(verification) = status.verification.filter(|verification| !verification.is_waiting()) else {
         return VerificationStep::Begin(VerificationStatus {
             cluster: backup.verification_cluster(),
             started_at: now.to_string(),
@@ -348,7 +413,7 @@ mod tests {
             VerificationStep::Begin(status) | VerificationStep::Wait(status) | VerificationStep::End(status) => {
                 Some(status.result)
             }
-            VerificationStep::Nothing | VerificationStep::Make | VerificationStep::Remove => None,
+            _ => None,
         }
     }
 

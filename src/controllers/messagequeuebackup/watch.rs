@@ -5,18 +5,23 @@
 
 use std::{sync::Arc, time::Duration};
 
-use kube::runtime::controller::Action;
+use kube::runtime::{Controller, controller::Action};
 
 use super::{plan::HOLD, reconcile};
 use crate::{
     api::v1alpha1::MessageQueueBackup,
     reconciler::{
-        Context, Error,
+        Context, Error, Namespaces,
         runner::{Kind, MAX_BACKOFF},
     },
 };
 
 impl Kind for MessageQueueBackup {
+    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, _: &Namespaces) -> Controller<Self> {
+        ctx.memory.caches.backups.get_or_init(|| controller.store());
+        controller
+    }
+
     async fn reconcile(backup: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
         reconcile(backup, ctx).await
     }

@@ -17,6 +17,7 @@ use crate::{
         SINCE_VERIFIED_ANNOTATION, object_labels, scheduled_annotations,
     },
     reconciler::{Context, Error, ErrorContext},
+    resources::retained_snapshots::RetainedContents,
 };
 
 #[derive(Debug, Default)]
@@ -26,6 +27,8 @@ pub struct ScheduleOutcome {
     pub done: Vec<(Reason, String)>,
     /// Was the due time handled?
     pub acted: bool,
+    /// Has a deleted backup left snapshots in the storage?
+    pub has_discarded: bool,
 }
 
 pub async fn apply(
@@ -48,7 +51,8 @@ async fn carry_out(
     plan: &SchedulePlan,
     outcome: &mut ScheduleOutcome,
 ) -> Result<(), Error> {
-    let backups = Api::<MessageQueueBackup>::namespaced(ctx.client.clone(), &schedule.namespace().unwrap_or_default());
+    let namespace = schedule.namespace().unwrap_or_default();
+    let backups = Api::<MessageQueueBackup>::namespaced(ctx.client.clone(), &namespace);
     // The new backup is created before old ones are deleted. A crash in between then leaves one backup too many, not
     // one too few.
     if let Some(name) = &plan.create {
@@ -89,6 +93,10 @@ async fn carry_out(
                 continue;
             }
         }
+        let retained = match backup.filter(|backup| backup.in_archive.is_none()) {
+            Some(backup) => RetainedContents::label(ctx, &namespace, &backup.uid).await?,
+            None => RetainedContents::default(),
+        };
         match backups.delete(name, &DeleteParams::background()).await {
             Ok(_) => {}
             Err(kube::Error::Api(status)) if status.code == 404 => continue,
@@ -107,6 +115,14 @@ async fn carry_out(
             DeletionCause::Replaced => "it was still being made when the next one was due",
         };
         outcome.done.push((Reason::BackupRemoved, format!("deleted {name}: {why}")));
+        // Only now, since a backup that could not be deleted still needs its snapshots.
+        if let Some(note) = retained.discard(ctx).await? {
+            outcome.has_discarded = true;
+            outcome.done.push((Reason::SnapshotsRetained, format!("{name}: {note}")));
+        }
+    }
+    for name in observed.leftovers.delete(ctx, schedule).await? {
+        outcome.done.push((Reason::BackupRemoved, format!("deleted VolumeSnapshotContent {name} with its data")));
     }
     Ok(())
 }

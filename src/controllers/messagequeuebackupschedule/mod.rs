@@ -11,16 +11,18 @@ use crate::{
 };
 
 mod apply;
+mod leftovers;
 pub mod metrics;
 mod observe;
 pub mod plan;
 pub mod retention;
 mod status;
+mod verdicts;
 mod watch;
 
 /// One pass over one schedule. A pass runs when one of its backups changes, and when the next backup is due.
 pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Context>) -> Result<Action, Error> {
-    let Some(schedule) = ctx.refetch(&*schedule).await? else { return Ok(Action::await_change()) };
+    let Some(mut schedule) = ctx.refetch(&*schedule).await? else { return Ok(Action::await_change()) };
     if schedule.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
@@ -41,10 +43,15 @@ pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Conte
             plan = plan::plan(&schedule, calendar.as_ref(), &observed, now);
         }
     }
+    if !plan.remove.is_empty() {
+        status::record_verdicts(&ctx, &mut schedule, &observed, now).await?;
+    }
     let outcome = apply::apply(&ctx, &schedule, &observed, &plan).await;
     status::report(&ctx, &schedule, &observed, &plan, &outcome, now).await?;
     match outcome.failure {
         Some(error) => Err(error),
+        // Nothing else starts a pass once the snapshots of a deleted backup are gone.
+        None if outcome.has_discarded => Ok(Action::requeue(plan.next.min(plan::SOON))),
         None => Ok(Action::requeue(plan.next)),
     }
 }

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use kube::{Api, ResourceExt, api::ListParams};
 
+use super::leftovers::Leftovers;
 use crate::{
     api::v1alpha1::{
         BackupIntegrity, BackupPhase, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupSchedule,
@@ -33,11 +34,13 @@ pub struct ObservedSchedule {
     pub leader: Option<Endpoint>,
     /// The schedule's backups, except copies and those that are being deleted.
     pub backups: Vec<BackupFacts>,
+    pub leftovers: Leftovers,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupFacts {
     pub name: String,
+    pub uid: String,
     pub created: Option<Timestamp>,
     /// A completed backup also counts as `Failed` if the deletion of snapshots has made it incomplete.
     pub phase: BackupPhase,
@@ -141,6 +144,7 @@ pub async fn observe(
         .await
         .doing(|| format!("cannot list the backups of schedule {}", schedule.name_any()))?;
     let mut backups = backups.items;
+    let leftovers = Leftovers::find(ctx, schedule, &backups).await?;
     backups.retain(|backup| backup.metadata.deletion_timestamp.is_none() && !is_copied_backup(backup));
     let gone = gone(ctx, &namespace, &own, &backups).await?;
     let writer = match backups.iter().any(|backup| backup.archived().is_some()) {
@@ -168,6 +172,7 @@ pub async fn observe(
         stands_aside: cluster.and_then(not_primary),
         leader,
         backups,
+        leftovers,
     }))
 }
 
@@ -222,6 +227,7 @@ fn facts(backup: &MessageQueueBackup, needed: &[SourceInUse], integrity: BackupI
     let loss = integrity.loss();
     BackupFacts {
         name: backup.name_any(),
+        uid: backup.uid().unwrap_or_default(),
         created: backup.metadata.creation_timestamp.as_ref().map(|time| time.0),
         phase: if loss.is_some() { BackupPhase::Failed } else { status.phase },
         has_something: status.phase == BackupPhase::Completed && !integrity.is_nothing(),

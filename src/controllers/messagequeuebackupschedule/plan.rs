@@ -22,7 +22,7 @@ use crate::{
 /// The longest time between two passes. If somebody changes the clock, a backup may be due earlier than expected.
 const LONGEST: Duration = Duration::from_secs(300);
 /// Time between passes while the cluster to back up does not exist.
-const SOON: Duration = Duration::from_secs(10);
+pub(super) const SOON: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchedulePlan {
@@ -148,12 +148,12 @@ fn since_verified(observed: &ObservedSchedule) -> Option<u32> {
     })
 }
 
-/// The last backup that was to be verified, if its verification could not be carried out. The next backup is then
-/// verified instead.
+/// The last backup that was to be verified, if its verification waits or could not be carried out. The next backup
+/// is then verified too.
 fn unverified(observed: &ObservedSchedule) -> Option<&BackupFacts> {
     let was_to_be = |backup: &&BackupFacts| backup.phase == BackupPhase::Completed && backup.is_verified;
     let last = observed.backups.iter().filter(was_to_be).max_by_key(|backup| (backup.created, &backup.name))?;
-    last.verification.as_ref().is_some_and(|v| v.result == VerificationResult::Failed).then_some(last)
+    last.verification.as_ref().is_some_and(|v| v.result == VerificationResult::Failed || v.is_waiting()).then_some(last)
 }
 
 pub fn last_verified(observed: &ObservedSchedule) -> Option<&BackupFacts> {
@@ -188,7 +188,9 @@ fn is_bad(schedule: &MessageQueueBackupSchedule, backup: &BackupFacts) -> bool {
 
 /// Is the backup being verified, restored or released, or about to be?
 fn is_in_use(backup: &BackupFacts) -> bool {
-    let is_open = backup.verification.as_ref().is_none_or(|v| v.result == VerificationResult::Running);
+    // Verifications may be slower than the schedule. Those that wait must not pile backups up.
+    let is_open =
+        backup.verification.as_ref().is_none_or(|v| v.result == VerificationResult::Running && !v.is_waiting());
     let is_unreleased = backup.in_archive.as_ref().is_some_and(|it| it.is_unfinished);
     backup.is_needed || is_unreleased || (backup.phase == BackupPhase::Completed && backup.is_verified && is_open)
 }
@@ -378,7 +380,7 @@ mod tests {
     }
 
     fn proven(name: &str, day: &str, result: VerificationResult) -> BackupFacts {
-        let verification = Some(VerificationStatus { result, ..VerificationStatus::default() });
+        let verification = Some(VerificationStatus { result, cluster: "v".into(), ..VerificationStatus::default() });
         BackupFacts { is_verified: true, verification, ..backup(name, BackupPhase::Completed, day) }
     }
 

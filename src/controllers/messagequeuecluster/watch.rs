@@ -42,6 +42,7 @@ type Triggers = SelectAll<futures::stream::BoxStream<'static, ObjectRef<MessageQ
 impl Kind for MessageQueueCluster {
     fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespaces: &Namespaces) -> Controller<Self> {
         ctx.telemetry.add(ClusterMetrics::new(controller.store()));
+        ctx.memory.caches.clusters.get_or_init(|| controller.store());
         controller.with_config(controller::Config::default().debounce(DEBOUNCE)).reconcile_on(children(ctx, namespaces))
     }
 

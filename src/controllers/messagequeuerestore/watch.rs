@@ -15,6 +15,7 @@ use crate::{
 
 impl Kind for MessageQueueRestore {
     fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespaces: &Namespaces) -> Controller<Self> {
+        ctx.memory.caches.restores.get_or_init(|| controller.store());
         let of_a_restore = watcher::Config::default().labels(RESTORE_UID_LABEL).any_semantic();
         controller.owns_stream(ctx.watch::<Job>(namespaces, of_a_restore).touched_objects())
     }

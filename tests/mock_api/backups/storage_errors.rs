@@ -165,3 +165,24 @@ async fn a_snapshot_controller_that_is_down_is_named_and_ends_the_attempt() {
     world.seconds.fetch_add(10, Ordering::Relaxed);
     assert_times_out_with(&world, "of demo-1-0: the snapshot-controller has not processed it").await;
 }
+
+#[tokio::test]
+async fn retained_contents_are_labelled_and_only_those_of_a_failed_attempt_are_discarded() {
+    for phase in [BackupPhase::Completed, BackupPhase::Pending] {
+        let world = cutting().await;
+        let snapshots = world.api.below(&format!("{SNAPSHOTS}/"));
+        let contents = Vec::from_iter(snapshots.iter().map(|path| crate::backup_schedules::retain(&world, path)));
+        match phase {
+            BackupPhase::Completed => storage_cuts(&world, true),
+            _ => storage_fails(&world, "no space"),
+        }
+        step(&world).await;
+        world.seconds.fetch_add(300, Ordering::Relaxed);
+        until(&world, phase).await;
+        let labels = world.api.get(&contents[0]).expect("a content")["metadata"]["labels"].clone();
+        assert_eq!([&labels["holdfast.dev/backup"], &labels["holdfast.dev/backup-namespace"]], ["first", "shop"]);
+        let is_failed = phase == BackupPhase::Pending;
+        assert_eq!(labels["holdfast.dev/discarded"] == "true", is_failed);
+        assert_eq!(world.api.events().contains(&"SnapshotsRetained".to_owned()), is_failed);
+    }
+}

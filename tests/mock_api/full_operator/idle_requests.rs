@@ -73,7 +73,7 @@ async fn backups_schedules_and_topology_cost_no_more_than_their_number() {
     type Controller = fn(Runner) -> Runner;
     let table: [(&str, Controller, usize); 3] = [
         ("MessageQueueBackup", Runner::with::<MessageQueueBackup>, 5),
-        ("MessageQueueBackupSchedule", Runner::with::<MessageQueueBackupSchedule>, 8),
+        ("MessageQueueBackupSchedule", Runner::with::<MessageQueueBackupSchedule>, 10),
         ("Vhost", Runner::with_topology, 140),
     ];
     for (kind, controller, max) in table {

@@ -62,8 +62,10 @@ fn health(schedule: &ScheduleFacts) -> ConditionState {
         let proven = verified.as_ref().filter(|c| c.reason == Reason::BackupDamaged.to_string());
         proven.is_some_and(|c| c.message.starts_with(&format!("{}: ", last.name)))
     };
+    // The backup with the defect may have been deleted.
+    let has_flaw = |last: &BackupMention| said.is_some_and(|(_, it)| it.starts_with(&format!("{} ", last.name)));
     let last = match last_completed {
-        Some(last) if flaw == Some(Reason::BackupDamaged) || is_damaged(last) => {
+        Some(last) if (flaw == Some(Reason::BackupDamaged) && has_flaw(last)) || is_damaged(last) => {
             format!("{} of {} is damaged", last.name, last.at)
         }
         Some(last) => format!("the last good backup is {} of {}", last.name, last.at),
@@ -73,14 +75,14 @@ fn health(schedule: &ScheduleFacts) -> ConditionState {
         (Some(("False", message)), _) if flaw.is_none() => {
             ConditionState::new(ConditionStatus::False, Reason::BackupFailed, format!("{name}: {message}; {last}"))
         }
-        (_, Some(due)) => {
+        (_, Some(due)) if flaw.is_none() || last_completed.as_ref().is_some_and(has_flaw) => {
             let message = format!(
                 "{name}: the backup that was due at {due} is missing; {last}: see kubectl get mqb -n {namespace}"
             );
             ConditionState::new(ConditionStatus::False, Reason::BackupOverdue, message)
         }
         // The message says what is wrong with the last backup.
-        (Some(("False", message)), None) => ConditionState::new(
+        (Some(("False", message)), _) => ConditionState::new(
             ConditionStatus::False,
             flaw.unwrap_or(Reason::BackupFailed),
             format!("{name}: {message}"),
