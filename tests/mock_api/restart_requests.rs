@@ -11,6 +11,11 @@ pub fn ask(world: &World, kind: RequestKind, value: &str) {
     world.api.change(CLUSTER, |it| it["metadata"]["annotations"][kind.annotation()] = json!(value));
 }
 
+pub fn ask_by_plugin(world: &World, kind: RequestKind, value: &str) {
+    let key = world.mqc().key_for_plugin(kind.annotation());
+    world.api.change(CLUSTER, |it| it["metadata"]["annotations"][key] = json!(value));
+}
+
 fn remove_annotations(world: &World) {
     world.api.change(CLUSTER, |it| it["metadata"]["annotations"] = json!({}));
 }

@@ -27,7 +27,7 @@ mod wait;
 use std::time::Duration;
 
 use clap::{ArgAction, Args, ValueEnum};
-use holdfast::api::v1alpha1::ConditionType;
+use holdfast::api::v1alpha1::{ConditionType, MessageQueueCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::kubectl_flags::{InvalidDuration, duration};
@@ -47,6 +47,13 @@ pub struct ChangeOptions {
     /// How long to wait for the change; 0 is unlimited. A timeout does not cancel it
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "1h")]
     timeout: Duration,
+}
+
+impl ChangeOptions {
+    /// The key with which a command sets this annotation of a cluster. A dry run prints the one for Git.
+    fn annotation_key(self, cluster: &MessageQueueCluster, annotation: &str) -> String {
+        if self.dry_run.is_some() { annotation.to_owned() } else { cluster.key_for_plugin(annotation) }
+    }
 }
 
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq)]

@@ -77,8 +77,9 @@ impl Request {
     async fn make(&self, writer: Writer<'_>, cluster: Option<&str>) -> Result<Exit> {
         let cluster = writer.connection.cluster(cluster).await?;
         self.check(&cluster)?;
-        let written = writer.annotate(&cluster, self.kind.annotation(), &self.value()).await?;
-        writer.wait_and_report(written, |cluster| self.stage(cluster)).await
+        let key = writer.options.annotation_key(&cluster, self.kind.annotation());
+        let written = writer.annotate(&cluster, &key, &self.value()).await?;
+        writer.wait_and_report(written, |cluster| self.stage(cluster, &key)).await
     }
 
     /// The operator judges the quorum, since it knows the brokers' present state.
@@ -93,9 +94,9 @@ impl Request {
         Ok(())
     }
 
-    pub fn stage(&self, cluster: &MessageQueueCluster) -> Stage {
-        let (status, value, key) = (cluster.status_or_default(), self.value(), self.kind.annotation());
-        let Some(request) = status.request(self.kind, &value) else {
+    pub fn stage(&self, cluster: &MessageQueueCluster, key: &str) -> Stage {
+        let (status, value) = (cluster.status_or_default(), self.value());
+        let Some(request) = status.request(self.kind, &self.kind.recorded(key, &value)) else {
             return match cluster.annotations().get(key) == Some(&value) {
                 true if status.is(ConditionType::CRDsOutdated) => {
                     Stage::Stuck(Exit::Unfinished, condition_text(&status.conditions, ConditionType::CRDsOutdated))

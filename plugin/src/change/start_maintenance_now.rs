@@ -36,7 +36,8 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         let message = format!("Nothing of '{}' waits for a maintenance window.", cluster.name_any());
         return writer.report(Outcome { exit: Exit::Done, message, object: cluster });
     };
-    writer.wait_and_report(writer.annotate(&cluster, START_MAINTENANCE_ANNOTATION, &ticket).await?, stage).await
+    let key = writer.options.annotation_key(&cluster, START_MAINTENANCE_ANNOTATION);
+    writer.wait_and_report(writer.annotate(&cluster, &key, &ticket).await?, stage).await
 }
 
 fn is_observed(cluster: &MessageQueueCluster) -> bool {

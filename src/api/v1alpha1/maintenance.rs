@@ -2,7 +2,6 @@
 //!
 //! Also defines the annotation that starts deferred changes without waiting for a window.
 
-use kube::ResourceExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -50,8 +49,8 @@ impl MessageQueueCluster {
     }
 
     pub fn is_maintenance_started(&self) -> bool {
-        let given = self.annotations().get(START_MAINTENANCE_ANNOTATION);
-        given.is_some() && given == self.maintenance_ticket().as_ref()
+        let ticket = self.maintenance_ticket();
+        self.annotation_and_twin(START_MAINTENANCE_ANNOTATION).any(|(_, given)| Some(given) == ticket.as_ref())
     }
 }
 

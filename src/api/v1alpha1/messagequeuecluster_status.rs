@@ -132,7 +132,7 @@ pub struct MessageQueueClusterStatus {
     pub leaving: Option<LeavingStatus>,
 
     /// The last ten values of each of the annotations `holdfast.dev/restart`, `holdfast.dev/restart-member` and
-    /// `holdfast.dev/replace-member`, and what became of them.
+    /// `holdfast.dev/replace-member` and of the plugin's own, and what became of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<super::RequestStatus>,
 

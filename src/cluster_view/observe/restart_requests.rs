@@ -14,8 +14,8 @@ use kube::ResourceExt;
 use super::{MemberFacts, ObservedCluster};
 use crate::{
     api::v1alpha1::{
-        MessageQueueCluster, MessageQueueClusterStatus, Names, PendingMember, RESTART_BASELINE_ANNOTATION,
-        RESTARTED_AT_ANNOTATION, RequestKind, RequestStatus,
+        ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Names, PendingMember,
+        RESTART_BASELINE_ANNOTATION, RESTARTED_AT_ANNOTATION, RequestKind, RequestStatus,
     },
     broker_admin::Queue,
     reconciler::{Context, elapsed, outdated_crd_check},
@@ -53,6 +53,20 @@ pub struct RolloutRestart {
     pub restarted_at: Option<String>,
     /// See [`RESTART_BASELINE_ANNOTATION`].
     pub baseline: Option<String>,
+}
+
+impl RequestFacts {
+    /// The open requests to replace this member.
+    pub fn to_replace(&self, number: u32) -> impl Iterator<Item = &RequestStatus> {
+        let is_it = move |pending: &PendingMember| Names::number(&pending.name).parse() == Ok(number);
+        self.status.iter().filter(move |it| it.kind == RequestKind::ReplaceMember && it.pending.iter().any(is_it))
+    }
+
+    /// The annotations whose removal cancels the member's replacement.
+    pub fn keys_to_cancel(&self, number: u32) -> String {
+        let keys = BTreeSet::from_iter(self.to_replace(number).map(|request| request.origin().0));
+        Vec::from_iter(keys).join(" and ")
+    }
 }
 
 impl RolloutRestart {
@@ -113,32 +127,35 @@ pub(super) async fn observe(
     facts
 }
 
-/// The requests of one annotation, with its present value last. Removing the annotation withdraws them all.
+/// The requests of one kind, with the present values last. Removing an annotation withdraws all of its requests.
 fn remembered(
     mqc: &MessageQueueCluster,
     observed: &ObservedCluster,
     queues: Option<&[Queue]>,
     kind: RequestKind,
 ) -> Vec<RequestStatus> {
-    let Some(given) = mqc.annotations().get(kind.annotation()).filter(|value| !value.is_empty()) else {
-        return Vec::new();
-    };
-    let (status, value) = (mqc.status_or_default(), &given[..given.floor_char_boundary(MAX_VALUE_BYTES)]);
-    let present = status.request(kind, value).cloned().unwrap_or_else(|| {
-        let targets = match status.observed_generation {
-            // The object was created with the annotation, perhaps over the volumes or pods of an earlier one.
-            None => Ok(Vec::new()),
-            Some(_) => targets(mqc, observed, queues, kind, given),
-        };
-        let refusal = targets.as_ref().err().map(ToString::to_string);
-        RequestStatus { kind, value: value.to_owned(), pending: targets.unwrap_or_default(), refusal }
-    });
-    let mut requests = status.requests;
-    requests.retain(|request| request.kind == kind && request.value != value);
-    while requests.len() >= MAX_REMEMBERED {
-        requests.remove(requests.iter().position(|request| request.pending.is_empty()).unwrap_or(0));
+    let status = mqc.status_or_default();
+    let is_set = |key: &str| mqc.annotation_and_twin(kind.annotation()).any(|(set, _)| set == key);
+    let mut requests =
+        Vec::from_iter(status.requests.iter().filter(|it| it.kind == kind && is_set(&it.origin().0)).cloned());
+    for (key, given) in mqc.annotation_and_twin(kind.annotation()) {
+        let value = kind.recorded(key, &given[..given.floor_char_boundary(MAX_VALUE_BYTES)]);
+        let present = status.request(kind, &value).cloned().unwrap_or_else(|| {
+            // The object was created with the annotation, perhaps over the volumes or pods of an earlier one. Or the
+            // operator was rolled back to one that did not know the plugin's annotation, and dropped its record.
+            let is_leftover = status.observed_generation.is_none()
+                || (key != kind.annotation() && !status.is(ConditionType::PluginAnnotations));
+            let targets = if is_leftover { Ok(Vec::new()) } else { targets(mqc, observed, queues, kind, given) };
+            let refusal = targets.as_ref().err().map(ToString::to_string);
+            RequestStatus { kind, value: value.clone(), pending: targets.unwrap_or_default(), refusal }
+        });
+        requests.retain(|request| request.value != value);
+        let mut earlier = Vec::from_iter(requests.extract_if(.., |request| request.origin().0 == *key));
+        while earlier.len() >= MAX_REMEMBERED {
+            earlier.remove(earlier.iter().position(|request| request.pending.is_empty()).unwrap_or(0));
+        }
+        requests.extend(earlier.into_iter().chain([present]));
     }
-    requests.push(present);
     requests
 }
 

@@ -24,7 +24,7 @@ use super::{
     validate::ValidatedCluster,
 };
 use crate::{
-    api::v1alpha1::{LEFT_AND_DELETED, LEFT_ANNOTATION, Names, Reason, RequestKind},
+    api::v1alpha1::{LEFT_AND_DELETED, LEFT_ANNOTATION, Names, Reason},
     broker_admin::{AdminError, ExpectedMember, Queue},
     reconciler::{Context, Error, ErrorContext},
 };
@@ -84,9 +84,9 @@ async fn ask(
                 return Ok(());
             }
             let hint = if hint.is_empty() { hint } else { format!("; {hint}") };
-            let undo = match observed.requests.replacements.iter().any(|number| cluster.names.pod(*number) == name) {
-                true => format!("remove the annotation {}", RequestKind::ReplaceMember.annotation()),
-                false => format!("set members to {}", cluster.members.len()),
+            let undo = match observed.requests.replacements.iter().find(|number| cluster.names.pod(**number) == name) {
+                Some(number) => format!("remove the annotation {}", observed.requests.keys_to_cancel(*number)),
+                None => format!("set members to {}", cluster.members.len()),
             };
             let message = format!("{name} cannot be removed: {error}{hint}. Or {undo} to keep it");
             outcome.hold(Reason::MembersNotRemovable, message);

@@ -39,6 +39,7 @@ pub mod conditions;
 mod definitions_not_imported;
 mod ignored_fields;
 mod planned_downtime;
+mod plugin_annotations;
 mod rollout_progress;
 mod skipped_restore_warning;
 
@@ -283,6 +284,7 @@ pub fn next(
     verdicts.extend(ignored_fields::condition(&mqc.spec));
     verdicts.extend(cluster.and_then(|cluster| paused_shovel_federation::paused(mqc, cluster, observed, outcome)));
     verdicts.extend(skipped_restore_warning::condition(mqc, &status));
+    verdicts.push(plugin_annotations::condition());
     status.conditions = merged(&status.conditions, verdicts, mqc.metadata.generation, now);
     status
 }
@@ -575,7 +577,8 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
     }
     for request in after.requests.iter().filter(|it| before.request(it.kind, &it.value).is_none()) {
         if let Some(refusal) = &request.refusal {
-            let note = format!("{}={:?} is refused: {refusal}", request.kind.annotation(), request.value);
+            let (key, value) = request.origin();
+            let note = format!("{key}={value:?} is refused: {refusal}");
             events.push(event(EventType::Warning, &Reason::RequestRefused.to_string(), &note));
         }
     }

@@ -123,3 +123,29 @@ async fn a_member_whose_replicas_do_not_fit_stays_and_the_request_can_be_withdra
     finish(&world).await;
     assert_eq!(names(&world, SETS), ["demo-0", "demo-2", "demo-3"]);
 }
+
+#[tokio::test]
+async fn after_a_revert_the_status_names_the_request_and_the_annotation_that_cancels_it() {
+    let of_git = ReplaceMember.annotation();
+    for key in [of_git.to_owned(), format!("kubectl.{of_git}")] {
+        let world = running(json!({})).await;
+        ask(&world, ReplaceMember, "demo-1-0");
+        finish(&world).await;
+        world.api.change(CLUSTER, |it| it["metadata"]["annotations"][&key] = json!("demo-2-0@disk"));
+        world.pass().await.expect("a pass");
+        ask(&world, ReplaceMember, "demo-1-0");
+        for _ in 0..3 {
+            world.pass().await.expect("a pass");
+        }
+        let said = json!(world.status()).to_string();
+        assert!(!said.contains("names it") && said.contains(&format!("removing {key} does")), "{said}");
+        let why = world.status().leaving.and_then(|it| it.replaced_because).expect("it goes on");
+        assert!(why.contains("demo-2-0@disk"), "{why}");
+
+        world
+            .api
+            .change(CLUSTER, |it| drop(it["metadata"]["annotations"].as_object_mut().expect("a map").remove(&key)));
+        finish(&world).await;
+        assert_eq!(names(&world, SETS), ["demo-0", "demo-2", "demo-3"]);
+    }
+}

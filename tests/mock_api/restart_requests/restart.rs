@@ -133,3 +133,23 @@ async fn rollout_restart_counts_unless_an_earlier_release_has_ignored_it() {
     assert_eq!(finish(&world).await, ALL);
     assert_nothing_happens(&world).await;
 }
+
+#[tokio::test]
+async fn git_cannot_revert_a_request_of_the_plugin_and_a_rollback_does_not_repeat_it() {
+    let world = running(json!({})).await;
+    ask(&world, Restart, "from Git");
+    finish(&world).await;
+    ask_by_plugin(&world, Restart, "1");
+    // Argo CD heals the drift before the operator has looked.
+    ask(&world, Restart, "from Git");
+    assert_eq!(finish(&world).await, ALL);
+    assert_nothing_happens(&world).await;
+
+    // What 0.5.0 leaves of the status.
+    world.api.change(CLUSTER, |it| {
+        it["status"]["requests"] = json!([{ "kind": "Restart", "value": "from Git" }]);
+        it["status"]["conditions"].as_array_mut().expect("conditions").retain(|it| it["type"] != "PluginAnnotations");
+    });
+    assert_eq!(world.mqc().key_for_plugin(Restart.annotation()), Restart.annotation());
+    assert_nothing_happens(&world).await;
+}

@@ -2,7 +2,10 @@
 
 use kube::ResourceExt;
 
-use super::{super::restart_replace::Request, *};
+use super::{
+    super::{ChangeOptions, DryRun, restart_replace::Request},
+    *,
+};
 
 fn replace(member: &str) -> Request {
     Request::replace(&arguments!(Replace, "replace orders --member {member}"), now())
@@ -40,6 +43,7 @@ fn a_request_ends_when_its_own_entry_is_done_and_all_members_are_back() {
         let status = json!({ "requests": [listed], "memberCount": 3, "readyMembers": ready });
         object("orders", json!({}), seen(status, &[condition]))
     };
+    let key = request.kind.annotation();
     let pending = || json!({ "pending": [{ "name": "orders-1-0" }] });
     let table = [
         (pending(), "3/3", "Ready=False Scaling", "Going", "Scaling"),
@@ -52,11 +56,29 @@ fn a_request_ends_when_its_own_entry_is_done_and_all_members_are_back() {
         (json!({ "value": "another" }), "3/3", "Ready=True A", "Stuck(Bad", "withdrawn"),
     ];
     for (entry, ready, condition, start, words) in table {
-        is(request.stage(&with(entry, ready, condition)), start, words);
+        is(request.stage(&with(entry, ready, condition), key), start, words);
     }
     let mut unseen = with(json!({ "value": "earlier" }), "3/3", "Ready=True A");
     unseen.annotations_mut().insert(request.kind.annotation().into(), request.value());
-    assert_eq!(request.stage(&unseen), Stage::Unseen);
+    assert_eq!(request.stage(&unseen, key), Stage::Unseen);
     unseen.status = with(json!({ "value": "earlier" }), "3/3", "CRDsOutdated=True CRDsOutdated").status;
-    is(request.stage(&unseen), "Stuck(Unfinished", "CRDsOutdated");
+    is(request.stage(&unseen, key), "Stuck(Unfinished", "CRDsOutdated");
+}
+
+#[test]
+fn the_plugin_leaves_the_key_of_git_alone_unless_the_operator_knows_no_other() {
+    let of_operator = |condition| -> MessageQueueCluster { object("orders", json!({}), seen(json!({}), &[condition])) };
+    let (new, old) = (of_operator("PluginAnnotations=True Supported"), of_operator("Ready=True A"));
+    let request = replace("orders-1-0");
+    let key = |cluster, dry_run| {
+        ChangeOptions { dry_run, wait: true, timeout: Duration::ZERO }
+            .annotation_key(cluster, request.kind.annotation())
+    };
+    let own = key(&new, None);
+    assert_eq!(own, "kubectl.holdfast.dev/replace-member");
+    assert_eq!([key(&old, None), key(&new, Some(DryRun::Client))], ["holdfast.dev/replace-member"; 2]);
+
+    let entry = json!({ "kind": "ReplaceMember", "value": format!("{own}={}", request.value()) });
+    let done = object("orders", json!({}), json!({ "requests": [entry], "memberCount": 3, "readyMembers": "3/3" }));
+    is(request.stage(&done, &own), "Ended(Done", "is replaced");
 }

@@ -2,8 +2,6 @@
 //!
 //! Only new requests are validated. After a request is accepted, each of its steps still waits until it is safe.
 
-use kube::ResourceExt;
-
 use super::{MAX_VALUE_BYTES, ObservedCluster};
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reason, RequestKind},
@@ -42,9 +40,10 @@ pub enum Refusal {
 /// The queues that [`check_replacement`] needs. They are listed only for a new request.
 pub async fn list_queues(ctx: &Context, mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<Vec<Queue>> {
     let (kind, status) = (RequestKind::ReplaceMember, mqc.status.as_ref()?);
-    let is_new =
-        |value: &&String| (1..=MAX_VALUE_BYTES).contains(&value.len()) && status.request(kind, value).is_none();
-    mqc.annotations().get(kind.annotation()).filter(is_new)?;
+    let is_new = |(key, value): &(&String, &String)| {
+        value.len() <= MAX_VALUE_BYTES && status.request(kind, &kind.recorded(key, value)).is_none()
+    };
+    mqc.annotation_and_twin(kind.annotation()).find(is_new)?;
     let (number, _) = observed.quorum_member()?;
     let queues = ctx.brokers.queues(observed.members.get(&number)?.endpoint.as_ref()?).await;
     queues.inspect_err(|error| tracing::debug!(%error, "cannot list the queues")).ok()

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{api::v1alpha1::MessageQueueClusterStatus, formats::pluralize::counted};
 
-const ON_REQUEST: &str = "the annotation holdfast.dev/replace-member names it";
+/// Begins the reason of a replacement on request, also that which 0.5.0 has recorded.
+const ON_REQUEST: &str = "the annotation ";
 
 /// A standby's members have no replicas to move, and a cluster that has stepped down is about to be deleted.
 pub fn is_possible(cluster: &ValidatedCluster, observed: &ObservedCluster) -> bool {
@@ -34,12 +35,19 @@ pub fn due(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<u32
 
 /// Says that a user has asked for the member's replacement; None if nobody has.
 pub fn on_request(observed: &ObservedCluster, number: u32) -> Option<String> {
-    observed.requests.replacements.contains(&number).then(|| ON_REQUEST.to_owned())
+    // The annotation may have another value by now.
+    let request = observed.requests.to_replace(number).next().map(|request| request.origin());
+    let keys = observed.requests.keys_to_cancel(number);
+    request.map(|(key, value)| {
+        format!(
+            "{ON_REQUEST}{key} asked for that with the value {value:?} (another value does not cancel it, but removing {keys} does, until the member is leaving)"
+        )
+    })
 }
 
 /// The successor in a replacement that began on request.
 pub fn requested_successor(cluster: &ValidatedCluster, status: &MessageQueueClusterStatus) -> Option<u32> {
-    let was_requested = status.leaving.as_ref()?.replaced_because.as_deref() == Some(ON_REQUEST);
+    let was_requested = status.leaving.as_ref()?.replaced_because.as_ref()?.starts_with(ON_REQUEST);
     status.successor().filter(|successor| was_requested && cluster.members.contains(successor))
 }
 
