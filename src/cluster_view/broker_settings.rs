@@ -117,6 +117,13 @@ impl BrokerSettings {
         }
     }
 
+    /// What an empty broker needs of its volume, with this `diskFreeLimit`.
+    pub(super) fn min_volume_bytes(&self, disk_free_limit: Option<u64>) -> u64 {
+        let segment = self.limits.get("journalSegmentMib").unwrap_or(&DEFAULT_SEGMENT_MIB) << 20;
+        // One more segment is being written.
+        disk_free_limit.unwrap_or(FREE_SEGMENTS * segment).saturating_add((RESERVED_SEGMENTS + 1) * segment)
+    }
+
     /// Only the settings that need a restart.
     pub(super) fn without_live(&self) -> Self {
         let mut limits = self.limits.clone();
@@ -220,8 +227,7 @@ fn check_disk(limits: &LimitsSpec, spec: &MessageQueueClusterSpec) -> Option<Str
         (None, Some(_)) => "limits.journalSegmentMib",
         (Some(_), Some(_)) => "limits.diskFreeLimit or limits.journalSegmentMib",
     };
-    // One more segment is being written.
-    let needed = disk_free_limit(spec).saturating_add((RESERVED_SEGMENTS + 1) * segment_bytes(spec));
+    let needed = BrokerSettings::of(spec).min_volume_bytes(Some(disk_free_limit(spec)));
     let size = &spec.storage.size;
     (needed >= bytes(size)?).then(|| {
         format!(

@@ -42,7 +42,10 @@ pub fn find(mqc: &MessageQueueCluster, observed: &ObservedCluster, wanted: usize
     // A replaced member no longer counts, because its successor joins before it leaves.
     let is_replaced = status.leaving.as_ref().is_some_and(|leaving| leaving.replaced_because.is_some());
     let replaced = status.leaving_member().filter(|number| is_replaced && existing.contains(number));
-    let numbers = with_new_ones(&existing, going.or(replaced), wanted, &status, observed);
+    // A removal that cannot be undone may need the successors of lost members for its replicas, so these come at once.
+    let is_optional = going.is_some_and(|going| !observed.is_given_up(going));
+    let early = existing.iter().filter(|number| is_optional && observed.is_given_up(**number)).count();
+    let numbers = with_new_ones(&existing, going.or(replaced), wanted + early, &status, observed);
     let surplus = numbers.len().saturating_sub(wanted);
     let spare = (0..).find(|number| !numbers.contains(number) && is_free(*number, &status, observed));
     Members { numbers, going, surplus, spare: spare.unwrap_or_default() }
@@ -69,7 +72,10 @@ fn with_new_ones(
     let candidates = successor.into_iter().chain((0..).filter(|number| Some(*number) != successor));
     let is_new = |number: &u32| !existing.contains(number) && going != Some(*number);
     let new = candidates.filter(|number| is_new(number) && is_free(*number, status, observed));
-    let numbers: BTreeSet<u32> = existing.iter().copied().chain(new.take(wanted.saturating_sub(staying))).collect();
+    let awaits_successor = going.is_some() && status.leaving.as_ref().is_some_and(|leaving| !leaving.left);
+    let count =
+        wanted.saturating_sub(staying).max(usize::from(awaits_successor && successor.is_some_and(|it| is_new(&it))));
+    let numbers: BTreeSet<u32> = existing.iter().copied().chain(new.take(count)).collect();
     numbers.into_iter().collect()
 }
 

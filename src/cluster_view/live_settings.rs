@@ -145,7 +145,7 @@ impl ValidatedCluster {
             records.flat_map(|record| &record.variables).map(|name| (name.clone(), None)).collect();
         environment.extend(settings.live_variables().map(|(name, value)| (name.to_owned(), Some(value))));
         environment.retain(|name, _| !super::broker_settings::sets_variable(self.template.overrides.as_ref(), name));
-        let limits = settings.live_limits();
+        let limits = super::disk_limit_during_growth::live_limits(self, member);
         LiveSettings { revision: hex_digest(&json!([environment, limits]).to_string()), environment, limits }
     }
 }

@@ -12,6 +12,8 @@ mod certificate_login;
 pub mod custom_labels_and_annotations;
 pub mod deferred_changes;
 mod detect_copied_volumes;
+pub mod disk_limit_during_growth;
+pub mod disruption;
 mod existing_and_desired_members;
 mod extra_protocol_listeners;
 mod fields_needing_upgrade;

@@ -20,6 +20,8 @@ use k8s_openapi::{
 use kube::{Api, Resource, ResourceExt, api::ListParams};
 
 use super::{
+    disk_limit_during_growth,
+    disruption::Disruption,
     live_settings::{REVISION_ANNOTATION, TemplateRecord},
     pod_resize::ResizeFacts,
     rollout_check_and_rollback, storage_class_change,
@@ -53,7 +55,7 @@ pub mod client_tls;
 mod container_failures;
 mod default_user_credentials;
 mod demoted_primary_volumes;
-mod lost_volumes;
+pub mod lost_volumes;
 mod member_removal;
 mod missing_references;
 mod name_conflicts;
@@ -122,6 +124,8 @@ pub struct ObservedCluster {
     pub lost: BTreeMap<u32, String>,
     /// The file of `spec.definitions`, or why there is none.
     pub definitions: Option<Result<DefinitionsFile, MissingDefinitions>>,
+    /// The steps that have failed their preflight in this pass.
+    pub refused: BTreeMap<Disruption, Blocker>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -154,6 +158,11 @@ pub struct MemberFacts {
     pub waits_in_vain: bool,
     /// Why Kubernetes does not create or start the pod.
     pub start_blocker: Option<String>,
+    /// Since when its running broker has not been ready, has had no quorum or has been behind, as far as this operator
+    /// process knows.
+    pub unfit_since: Option<Timestamp>,
+    /// The live limits in its ConfigMap. Read only while its volume is smaller than `storage.size`.
+    pub limits_before_growth: Option<holdfast_admin::LiveLimits>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -383,6 +392,11 @@ impl ObservedCluster {
         if may_serve && self.quorum_member().is_none() { unseen } else { Vec::new() }
     }
 
+    /// Does a broker list the member with this pod name as having joined?
+    pub fn has_joined(&self, name: &str) -> bool {
+        self.health().any(|(_, health)| health.members.iter().any(|known| known.id.is_some() && known.name == name))
+    }
+
     /// A member that reports a quorum, preferably the leader of the metadata group.
     pub fn quorum_member(&self) -> Option<(u32, &Health)> {
         let in_touch = || self.health().filter(|(_, h)| h.quorum);
@@ -508,6 +522,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.authentication = authentication::observe(ctx, mqc, now).await?;
     observed.missing_for_links = missing_references::missing_for_links(ctx, mqc).await?;
     observed.archive_problems = archives::problems(ctx, mqc, &observed).await?;
+    disk_limit_during_growth::observe(ctx, mqc, &mut observed).await?;
     pod_start_blockers::record(ctx, mqc, &mut observed, now).await;
     Ok(observed)
 }
@@ -545,9 +560,7 @@ async fn children(ctx: &Context, mqc: &MessageQueueCluster) -> Result<ObservedCl
     let mut condemned = Vec::new();
     for volume in volumes {
         match observed.own_number(mqc, &volume, Names::volume) {
-            Some(number) if member_removal::is_being_deleted(&volume) => {
-                condemned.push((number, volume_facts(&volume)))
-            }
+            Some(number) if member_removal::is_being_deleted(&volume) => condemned.push(number),
             Some(number) if member_removal::is_kept(&volume) => {
                 observed.leaving.kept_volumes.insert(number);
             }
@@ -766,7 +779,7 @@ fn node_is_going(node: &NodeFacts, pod: &Pod) -> bool {
 
 /// Does the toleration match the taint, as Kubernetes decides it? Without an effect, it matches every effect. Without a
 /// key, it matches every taint.
-fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
+pub fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
     let given = |text: &Option<String>| text.as_deref().filter(|text| !text.is_empty()).map(str::to_owned);
     given(&toleration.effect).is_none_or(|effect| effect == taint.effect)
         && given(&toleration.key).is_none_or(|key| key == taint.key)

@@ -47,6 +47,16 @@ impl Resources {
         self.requests.is_empty()
     }
 
+    /// In bytes; infinite if there is none.
+    pub fn memory_limit(&self) -> f64 {
+        self.limits.get("memory").and_then(|text| quantity(text)).unwrap_or(f64::INFINITY)
+    }
+
+    /// The patch of a pod's subresource `resize`.
+    pub fn patch(&self) -> serde_json::Value {
+        serde_json::json!({ "spec": { "containers": [{ "name": BROKER_CONTAINER, "resources": self }] } })
+    }
+
     /// Kubernetes cannot remove a request or a limit from a running pod.
     pub fn can_become(&self, target: &Self) -> bool {
         target.has_all(self, |_, _| true)

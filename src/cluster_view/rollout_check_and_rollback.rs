@@ -161,6 +161,16 @@ impl ValidatedCluster {
         Some(cluster)
     }
 
+    /// Is it frozen only by a change of the spec? A repair then goes on with the last good template.
+    pub fn is_frozen_by_change(&self, observed: &ObservedCluster) -> bool {
+        // The last good spec follows the live fields, even if they are invalid.
+        let is_usable = |good: &LastGood| !good.is_desired && super::broker_settings::check(&good.spec).is_empty();
+        self.frozen
+            && self.rollout.last_good.as_deref().is_some_and(is_usable)
+            && observed.names_taken().is_none()
+            && observed.ca_lost().is_none()
+    }
+
     /// After a failed update, all later steps see the last good template as the desired one.
     pub(super) fn unless_rolled_back(self) -> Self {
         self.rollout.failure().and_then(|_| self.with_last_good()).unwrap_or(self)

@@ -39,8 +39,8 @@ use super::{
 use crate::{
     api::v1alpha1::{
         DeletionPolicy, HealthSpec, ImagePullPolicy, ListenerSpec, ListenersSpec, MessageQueueCluster, Names,
-        PlacementSpec, PodIds, Reason, ResourcesSpec, VERIFICATION_LABEL, WhenUnsatisfiable, default_factor,
-        max_factor,
+        PlacementSpec, PodIds, Reason, ResourcesSpec, SKIP_PREFLIGHT_ANNOTATION, VERIFICATION_LABEL, WhenUnsatisfiable,
+        default_factor, max_factor,
     },
     certificates::is_name,
     formats::{digest::hex_digest, pluralize::counted},
@@ -103,6 +103,8 @@ pub struct ValidatedCluster {
     pub live: Live,
     /// No template is written and no pod removed, because members might not start again.
     pub frozen: bool,
+    /// See [`SKIP_PREFLIGHT_ANNOTATION`].
+    pub skips_preflight: bool,
     /// Does the cluster exist to verify a backup? Every snapshot is then read completely.
     pub proves_backup: bool,
     /// `shovels.resumeAfterRestore`. A cluster that verifies a backup never resumes its links.
@@ -335,6 +337,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             live: Live::of(&mqc.spec, observed),
             rollout: Rollout::of(mqc, observed, settings),
             frozen,
+            skips_preflight: mqc.annotations().get(SKIP_PREFLIGHT_ANNOTATION).is_some_and(|it| it == "true"),
             proves_backup,
             has_team_limits: mqc.spec.has_team_limits(),
             resumes_links: !proves_backup && mqc.spec.shovels.as_ref().is_some_and(|it| it.resume_after_restore),

@@ -118,6 +118,7 @@ impl MemberZones {
         for number in new {
             let mut others = pinned.clone();
             others.retain(|other, _| *other != number && Some(*other) != replacement.predecessor);
+            others.retain(|other, _| replacement.successor == Some(number) || !observed.is_given_up(*other));
             let predecessor = replacement.predecessor.filter(|_| Some(number) == replacement.successor);
             let inherited = predecessor.and_then(|predecessor| present.get(&predecessor)).map(String::as_str);
             let tried = tried.get(&number).map_or(&[][..], Vec::as_slice);

@@ -8,7 +8,7 @@ fn files(world: &World, pod: &str) -> Value {
     world.api.get(&format!("/api/v1/namespaces/shop/configmaps/{}", &pod[..6])).expect("a ConfigMap")["data"].take()
 }
 
-fn settings(world: &World, pod: &str) -> Value {
+pub fn settings(world: &World, pod: &str) -> Value {
     files(world, pod)[LIVE_SETTINGS_FILE].as_str().expect("a file").parse().expect("JSON")
 }
 

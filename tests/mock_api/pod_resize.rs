@@ -8,9 +8,9 @@ use super::{
     *,
 };
 
-const ACTUAL: &str = "/status/containerStatuses/0/resources/limits/memory";
+pub const ACTUAL: &str = "/status/containerStatuses/0/resources/limits/memory";
 
-fn memory(limit: &str) -> Value {
+pub fn memory(limit: &str) -> Value {
     json!({ "requests": { "memory": "256Mi" }, "limits": { "memory": limit } })
 }
 
@@ -19,7 +19,7 @@ async fn with_closed_window() -> World {
 }
 
 /// Runs passes with kubelets that take their time. That of the last member reports `blocker` instead of resizing.
-async fn resize(world: &World, blocker: Option<&str>) {
+pub async fn resize(world: &World, blocker: Option<&str>) {
     for _ in 0..8 {
         run(world, 3).await;
         let desired = of_pods(world, "/spec/containers/0/resources/limits/memory");
@@ -80,7 +80,7 @@ async fn what_kubernetes_cannot_resize_restarts_in_the_window() {
     ] {
         let world = with_closed_window().await;
         let before = uids(&world);
-        world.api.refuse(Method::PATCH, "/resize", status, "QoS", u32::from(status > 0));
+        world.api.refuse(Method::PATCH, "/resize", status, "QoS", 2 * u32::from(status > 0));
         world.set_spec("resources", memory("2Gi"));
         resize(&world, blocker).await;
         assert_eq!((reason(&world).as_str(), restarted(&world, &before)), ("WaitingForMaintenance", 0), "{event}");
@@ -99,7 +99,7 @@ async fn a_revert_resizes_back_and_restarts_only_a_pod_that_cannot() {
         world.set_spec("resources", memory("2Gi"));
         resize(&world, Some("Infeasible")).await;
         world.api.change(&format!("{PODS}demo-2-0"), |pod| pod["spec"]["containers"][0]["resources"] = memory("1Gi"));
-        world.api.refuse(Method::PATCH, "/resize", 422, "memory limits cannot be decreased", refusals);
+        world.api.refuse(Method::PATCH, "/resize", 422, "memory limits cannot be decreased", 2 * refusals);
         world.set_spec("resources", memory("1Gi"));
         resize(&world, Some("Infeasible")).await;
         assert_eq!(of_pods(&world, ACTUAL), ["1Gi"; 3]);

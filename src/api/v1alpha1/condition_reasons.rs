@@ -123,6 +123,10 @@ pub enum Reason {
     CanaryFailing,
     /// An update waits because of a failure that it has not caused.
     RolloutPaused,
+    /// A member's next pod could not start, so it keeps the one that it has; the message has the cause.
+    PreflightFailed,
+    /// A member lacks memory since it got a change, so no other member gets that change.
+    RolloutHalted,
     /// An update has failed, and the members keep the last good template until the desired one changes.
     RolledBack,
 

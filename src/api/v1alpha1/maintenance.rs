@@ -11,6 +11,8 @@ use super::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reaso
 pub const START_MAINTENANCE_ANNOTATION: &str = "holdfast.dev/start-maintenance";
 /// On a StatefulSet: its member got a waiting change early, because it could not run. That begins no rolling restart.
 pub const EARLY_UPDATE_ANNOTATION: &str = "holdfast.dev/updated-early";
+/// On a cluster, with the value `true`: changes go on despite `PreflightFailed` and `RolloutHalted`.
+pub const SKIP_PREFLIGHT_ANNOTATION: &str = "holdfast.dev/skip-preflight";
 
 /// When planned restarts and moves of members may begin.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]

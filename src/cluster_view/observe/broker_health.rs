@@ -61,6 +61,7 @@ struct HealthHistory {
     in_row: u32,
     last: Option<Arc<Health>>,
     was_ready: bool,
+    unfit_since: Option<Timestamp>,
 }
 
 impl ClusterHistory {
@@ -96,6 +97,8 @@ impl ClusterHistory {
         let leaving = members.values().filter_map(|m| m.pod.as_ref()).filter(|pod| pod.going || pod.node_going);
         let leaving: BTreeSet<&str> = leaving.map(|pod| pod.uid.as_str()).collect();
         self.kept_leaders.retain(|uid, _| leaving.contains(uid.as_str()));
+        let behind = members.values().filter_map(MemberFacts::health).flat_map(|health| health.behind.keys());
+        let behind: BTreeSet<String> = behind.cloned().collect();
         let mut answers = BTreeMap::new();
         let mut podless = BTreeMap::new();
         for (number, member) in members {
@@ -134,6 +137,10 @@ impl ClusterHistory {
             }
             (member.silent_since, member.answers_in_row) = (known.silent_since, known.in_row);
             member.was_ready = known.was_ready;
+            let is_fit =
+                member.is_ready() && member.health().is_some_and(|it| it.quorum) && !behind.contains(&pod.name);
+            known.unfit_since = (!is_fit).then(|| known.unfit_since.unwrap_or(now));
+            member.unfit_since = known.unfit_since;
             answers.insert(pod.uid.clone(), known);
         }
         (self.answers, self.podless_since) = (answers, podless);

@@ -75,13 +75,13 @@ pub(super) async fn observe(
     lost
 }
 
-async fn read_volume(ctx: &Context, name: &str) -> Option<PersistentVolume> {
+pub async fn read_volume(ctx: &Context, name: &str) -> Option<PersistentVolume> {
     let found = Api::<PersistentVolume>::all(ctx.client.clone()).get_opt(name).await;
     found.inspect_err(|error| tracing::debug!(volume = name, %error, "unknown where a volume can be attached")).ok()?
 }
 
 /// Where the volume can be attached; None if anywhere.
-fn terms(volume: &PersistentVolume) -> Option<&[NodeSelectorTerm]> {
+pub fn terms(volume: &PersistentVolume) -> Option<&[NodeSelectorTerm]> {
     Some(&volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?.node_selector_terms)
 }
 
@@ -116,7 +116,7 @@ fn stranded(
     })
 }
 
-fn names_a_single_host(terms: &[NodeSelectorTerm]) -> bool {
+pub fn names_a_single_host(terms: &[NodeSelectorTerm]) -> bool {
     let hosts: BTreeSet<Option<&String>> = terms.iter().map(host).collect();
     hosts.len() == 1 && !hosts.contains(&None)
 }
@@ -133,7 +133,7 @@ fn host(term: &NodeSelectorTerm) -> Option<&String> {
 }
 
 /// Does the node fulfil all requirements of the term, as Kubernetes decides it?
-fn term_matches(term: &NodeSelectorTerm, node: &NodeFacts) -> bool {
+pub fn term_matches(term: &NodeSelectorTerm, node: &NodeFacts) -> bool {
     let field = |key: &str| (key == "metadata.name").then_some(node.name.as_str());
     let labels = term.match_expressions.iter().flatten().all(|it| holds(it, node.label(&it.key)));
     labels && term.match_fields.iter().flatten().all(|it| holds(it, field(&it.key)))

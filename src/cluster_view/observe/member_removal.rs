@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 
-use super::{MemberFacts, ObservedCluster, PodFacts, VolumeFacts};
+use super::{MemberFacts, ObservedCluster, PodFacts};
 use crate::{
     api::v1alpha1::{LEFT_AND_DELETED, LEFT_ANNOTATION, MessageQueueCluster, MessageQueueClusterStatus},
     broker_admin::{Health, Rebalance},
@@ -16,7 +16,7 @@ use crate::{
 /// Members that are leaving or have left.
 #[derive(Clone, Debug, Default)]
 pub struct LeavingFacts {
-    /// Removed members whose volume is kept, or cannot be deleted yet because their node is silent.
+    /// Removed members whose volume is kept, or is still being deleted.
     pub kept_volumes: BTreeSet<u32>,
     /// The remaining objects of a member that has left. That member is not in [`ObservedCluster::members`].
     pub remains: Option<MemberFacts>,
@@ -68,16 +68,10 @@ impl ObservedCluster {
     }
 
     /// Moves the member that has left from `members` to `leaving.remains`, and drops pods of members that left earlier.
-    /// `condemned` are volumes that are being deleted with their members. Such a volume exists as long as its pod,
-    /// which may be long if the node is silent.
-    pub(super) fn separate_removed(&mut self, status: &MessageQueueClusterStatus, condemned: Vec<(u32, VolumeFacts)>) {
-        for (number, volume) in condemned {
-            let member = self.members.entry(number).or_default();
-            match member.pod.as_ref().is_some_and(PodFacts::is_out_of_reach) {
-                true => drop(self.leaving.kept_volumes.insert(number)),
-                false => member.volume = Some(volume),
-            }
-        }
+    /// `condemned` are volumes that are being deleted with their members. Nothing waits for them, since a pod on a
+    /// silent node or a snapshot that is being uploaded can keep them for long.
+    pub(super) fn separate_removed(&mut self, status: &MessageQueueClusterStatus, condemned: Vec<u32>) {
+        self.leaving.kept_volumes.extend(condemned);
         let has_left = status.leaving.as_ref().is_some_and(|leaving| leaving.left);
         if let Some(number) = status.leaving_member().filter(|_| has_left) {
             self.leaving.remains = self.members.remove(&number);

@@ -83,10 +83,7 @@ pub fn build(
     shared.extend(service_account_keys(cluster, observed));
     // An object is not written if its name is taken. The status reports that.
     shared.retain(|object| !observed.is_taken(&object.resource.kind, &object.name));
-    let members = plan.write.iter().map(|n| {
-        let last_good = plan.rollout.keep_last_good.get(n).and_then(|_| cluster.with_last_good());
-        (*n, stateful_set::objects(last_good.as_ref().unwrap_or(cluster), observed, *n, plan.leaf.id()))
-    });
+    let members = plan.write.iter().map(|n| (*n, member(cluster, observed, plan, *n)));
     let (mut members, mut volumes) =
         (BTreeMap::from_iter(members), volume_claim_metadata::objects(cluster, observed, plan));
     for object in shared.iter_mut().chain(members.values_mut().flatten()).chain(&mut volumes) {
@@ -123,6 +120,12 @@ pub fn build(
         shared,
         secrets: Some(secrets),
     })
+}
+
+/// The ConfigMap and the StatefulSet of a member that is written now.
+pub fn member(cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &ClusterPlan, number: u32) -> [Object; 2] {
+    let last_good = plan.rollout.keep_last_good.get(&number).and_then(|_| cluster.with_last_good());
+    stateful_set::objects(last_good.as_ref().unwrap_or(cluster), observed, number, plan.leaf.id())
 }
 
 /// While the API server's keys cannot be read, the ConfigMap stays as it is.

@@ -23,6 +23,7 @@ mod metrics;
 mod openshift_uid_default;
 mod paused_shovel_federation;
 pub mod plan;
+mod preflight;
 mod prune;
 mod remove_member;
 mod remove_pod;
@@ -46,7 +47,9 @@ pub async fn reconcile(mqc: Arc<MessageQueueCluster>, ctx: Arc<Context>) -> Resu
     let mut validation = validate::validate(&mqc, &observed, &ctx.settings);
     plan::pod_resize::prepare(&mut validation, &observed, now);
     Box::pin(maintenance::defer(&ctx, &mqc, &mut validation, &mut observed, now)).await?;
-    let mut plan = plan::plan(&mqc, &validation, &observed, &uuid::Uuid::new_v4().to_string(), now);
+    let fresh_id = uuid::Uuid::new_v4().to_string();
+    let plan = |observed: &observe::ObservedCluster| plan::plan(&mqc, &validation, observed, &fresh_id, now);
+    let mut plan = Box::pin(preflight::checked_plan(&ctx, &validation, &mut observed, plan)).await;
     if let Some(next) = demote_to_standby::step(&ctx, &mqc, &validation, &observed, &mut plan, now).await? {
         return Ok(Action::requeue(next));
     }

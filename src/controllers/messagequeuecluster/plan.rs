@@ -20,7 +20,7 @@ use crate::{
         ConditionType, LEAF_ANNOTATION, MAX_REPLICAS, MessageQueueCluster, MessageQueueClusterStatus, Reason,
     },
     broker_admin::ExpectedMember,
-    cluster_view::volume_auto_grow,
+    cluster_view::{disk_limit_during_growth, disruption::Disruption, volume_auto_grow},
     formats::digest::hex_digest,
     reconciler::{blocked_reason::Blocker, elapsed},
     secrets::text,
@@ -32,10 +32,12 @@ pub mod canary_rollout;
 mod choose_member_to_remove;
 pub mod demotion_preconditions;
 mod hand_over_to_standby;
+mod harmful_change;
 pub mod live_updates;
 mod member_removal;
 mod member_replacement;
 pub mod pod_resize;
+mod priority;
 pub mod quorum_recovery;
 mod read_source_archive;
 mod requested_restart;
@@ -78,6 +80,8 @@ pub struct ClusterPlan {
     pub write: BTreeSet<u32>,
     /// Members that do not run the present spec, or are to be restarted on request.
     pub outdated: BTreeSet<u32>,
+    /// The member that gets the present template now.
+    pub updating_member: Option<u32>,
     pub removal: Option<PodRemoval>,
     pub rollout: RolloutPlan,
     pub live: live_updates::LivePlan,
@@ -159,19 +163,32 @@ pub fn plan(
     }
     let leaf = leaf(cluster, observed, now);
     let hold = archives.blocks_restart.or(observed.certificate_blocks_restart());
-    let (mut roll, rollout) = canary_rollout::plan(mqc, cluster, observed, leaf.id(), hold, now);
+    let (mut roll, mut rollout) = canary_rollout::plan(mqc, cluster, observed, leaf.id(), hold, now);
     requested_restart::add_to(&mut roll, &rollout, cluster, observed, hold, now);
     if let BootstrapGuard::Bootstrap { member, .. } = &guard {
         let is_outdated = roll.outdated.contains(member);
         archives.blocks_bootstrap = archives.restore.is_some()
             || !restore_standby_switchover::may_bootstrap(cluster, observed, *member, is_outdated);
     }
-    let mut held = Vec::new();
+    // A change that cannot start must not keep a new member from starting.
+    let is_refused = |number: &&u32| observed.refused.contains_key(&Disruption::Create(**number));
+    rollout.keep_last_good.extend(roll.write.iter().filter(is_refused));
+    let is_missing = |number: &u32| observed.members.get(number).is_none_or(|member| member.stateful_set.is_none());
+    if let Some(successor) = status.successor().filter(|it| cluster.members.contains(it) && is_missing(it))
+        && cluster.is_frozen_by_change(observed)
+    {
+        roll.write.insert(successor);
+        rollout.keep_last_good.insert(successor);
+    }
+    // A leaving member can do without its restart.
+    let refused = observed.refused.iter().filter(|(step, _)| cluster.going.map(Disruption::Restart) != Some(**step));
+    let mut held = Vec::from_iter(refused.map(|(_, why)| why.clone()).chain(roll.harm.clone()));
     let (leave, leaving) = member_removal::leave(cluster, &status, observed, &roll, now);
     held.extend(leaving);
     held.extend(roll.held.map(|message| Blocker { reason: Reason::RemovalHeld, message }));
     held.extend(lost_members(cluster, observed, now));
     held.extend(growths(cluster, observed));
+    held.extend(disk_limit_during_growth::waiting(cluster, observed));
     held.extend(volume_auto_grow::awaited_restart(mqc, observed, now));
     let (recovery, why_not) = quorum_recovery::recovery(cluster, observed, now);
     held.extend(why_not);
@@ -206,6 +223,7 @@ pub fn plan(
         write: &roll.write | &live.templates,
         live,
         outdated: roll.outdated,
+        updating_member: roll.updating_member,
         rollout,
         removal,
         drain: drain(cluster, observed, now),
@@ -242,6 +260,7 @@ fn hands_off(guard: BootstrapGuard, next: Duration) -> ClusterPlan {
         leaf: LeafPlan::Keep { id: String::new() },
         write: BTreeSet::new(),
         outdated: BTreeSet::new(),
+        updating_member: None,
         removal: None,
         rollout: RolloutPlan::default(),
         live: live_updates::LivePlan::default(),
@@ -291,6 +310,11 @@ fn is_settled(
     }
     // Each attempt to bootstrap the cluster asks the store.
     if stalled.is_some_and(|stalled| stalled.reason == Reason::ArchiveTaken.to_string()) && plan.outdated.is_empty() {
+        return true;
+    }
+    // Each preflight costs several requests.
+    let is_halted = plan.held.iter().any(|it| matches!(it.reason, Reason::PreflightFailed | Reason::RolloutHalted));
+    if is_halted && plan.leave.is_none() && plan.removal.is_none() {
         return true;
     }
     // Brokers that have refused to remove a member are asked less often.

@@ -448,12 +448,16 @@ fn leaving(
         RemovalStep::Forget => return None,
     };
     let replacing = cluster.filter(|_| leave.replaced_because.is_some() && leave.step == RemovalStep::Note);
+    // The successor of a replacement that is interrupted may be in another zone.
+    let interrupts = before.as_ref().is_some_and(|it| it.successor.is_some());
     let new = || LeavingStatus {
         name: leave.name.clone(),
         since: now.to_string(),
         replaced_because: leave.replaced_because.clone(),
         // If there are too many members anyway, no new one comes.
-        successor: replacing.filter(|cluster| cluster.surplus == 0).map(|cluster| cluster.names.pod(cluster.spare)),
+        successor: replacing
+            .filter(|cluster| cluster.surplus == usize::from(interrupts))
+            .map(|cluster| cluster.names.pod(cluster.spare)),
         avoided_zones: replacing.map(|cluster| cluster.places.drained().to_vec()).unwrap_or_default(),
         ..LeavingStatus::default()
     };

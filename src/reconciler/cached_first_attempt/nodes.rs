@@ -13,7 +13,10 @@ use std::{
 
 use futures::TryStreamExt;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Node, NodeCondition, NodeSpec, Taint};
+use k8s_openapi::{
+    api::core::v1::{Node, NodeCondition, NodeSpec, Taint},
+    apimachinery::pkg::api::resource::Quantity,
+};
 use kube::{
     Api, Resource, ResourceExt,
     api::{ListParams, ObjectMeta},
@@ -27,6 +30,8 @@ use crate::reconciler::{Context, elapsed, reconcile_state::locked};
 
 /// The taint that declares a node switched off. A person or the cloud's controller sets it.
 pub const OFF: &str = "node.kubernetes.io/out-of-service";
+/// An autoscaler needs a node's `providerID`. These distributions set one without any cloud.
+const LOCAL_PROVIDERS: [&str; 3] = ["kind://", "k3s://", "rke2://"];
 /// Nodes per request.
 const PAGE: u32 = 250;
 /// Without a watch, cached passes share a list for this time.
@@ -40,6 +45,10 @@ pub struct NodeFacts {
     pub name: String,
     /// As `key=value,key=value`: Kubernetes allows neither separator in a label. A map takes much more memory.
     labels: Box<str>,
+    /// Its CPU and memory for pods, in the same form.
+    allocatable: Box<str>,
+    /// Is it a cloud's machine? An autoscaler may then add others.
+    pub is_of_cloud: bool,
     pub is_cordoned: bool,
     pub taints: Vec<Taint>,
     /// Since when the node has been Ready.
@@ -50,7 +59,12 @@ pub struct NodeFacts {
 
 impl NodeFacts {
     pub fn label(&self, key: &str) -> Option<&str> {
-        self.labels.split(',').find_map(|label| label.strip_prefix(key)?.strip_prefix('='))
+        value_in(&self.labels, key)
+    }
+
+    /// `resource` is `cpu` or `memory`.
+    pub fn allocatable(&self, resource: &str) -> Option<&str> {
+        value_in(&self.allocatable, resource)
     }
 
     /// Is the node declared off, or has it been unreachable for the time `after`?
@@ -58,6 +72,10 @@ impl NodeFacts {
         self.unreachable_since.is_some_and(|since| elapsed(since, now) >= after)
             || self.taints.iter().any(|taint| taint.key == OFF)
     }
+}
+
+fn value_in<'a>(entries: &'a str, key: &str) -> Option<&'a str> {
+    entries.split(',').find_map(|entry| entry.strip_prefix(key)?.strip_prefix('='))
 }
 
 /// The parts of a Node that are parsed.
@@ -70,9 +88,16 @@ pub struct PartialNode {
     status: Option<PartialStatus>,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 struct PartialStatus {
+    allocatable: Option<Allocatable>,
     conditions: Option<Vec<NodeCondition>>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+struct Allocatable {
+    cpu: Option<Quantity>,
+    memory: Option<Quantity>,
 }
 
 fn name_and_labels<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
@@ -89,7 +114,9 @@ fn name_and_labels<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::
 
 impl From<PartialNode> for NodeFacts {
     fn from(node: PartialNode) -> Self {
-        let conditions = node.status.and_then(|status| status.conditions).unwrap_or_default();
+        let PartialStatus { allocatable, conditions } = node.status.unwrap_or_default();
+        let (Allocatable { cpu, memory }, conditions) =
+            (allocatable.unwrap_or_default(), conditions.unwrap_or_default());
         let since = |is_ready: bool| {
             let ready = conditions.iter().find(|it| it.type_ == "Ready" && (it.status == "True") == is_ready)?;
             ready.last_transition_time.as_ref().map(|at| at.0)
@@ -98,6 +125,8 @@ impl From<PartialNode> for NodeFacts {
         Self {
             name: node.metadata.name.unwrap_or_default(),
             labels: labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",").into(),
+            allocatable: format!("cpu={},memory={}", cpu.unwrap_or_default().0, memory.unwrap_or_default().0).into(),
+            is_of_cloud: spec.provider_id.is_some_and(|id| !LOCAL_PROVIDERS.iter().any(|it| id.starts_with(it))),
             is_cordoned: spec.unschedulable.unwrap_or(false),
             taints: spec.taints.unwrap_or_default(),
             ready_since: since(true),

@@ -17,6 +17,9 @@ async fn pending_members_get_a_new_node_selector_at_once() {
     for (rollout, pending) in [json!({}), gated()].into_iter().flat_map(|it| [1, 2, 3].map(|n| (it.clone(), n))) {
         let world = running(json!({ "rollout": rollout, "maintenance": nightly() })).await;
         let before = pods(&world);
+        for node in world.api.below("/api/v1/nodes/") {
+            world.api.change(&node, |node| node["metadata"]["labels"]["pool"] = json!("new"));
+        }
         (0..pending).for_each(|member| make_pending(&world, member));
         world.set_spec("pod", json!({ "spec": { "nodeSelector": { "pool": "new" } } }));
         until(&world, |world| is_done(world) || world.status().only_waits_for_maintenance()).await;

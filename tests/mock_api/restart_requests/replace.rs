@@ -60,7 +60,7 @@ async fn members_that_are_down_are_replaced_although_an_upgrade_waits_for_them()
             ask(&world, ReplaceMember, member);
         }
         finish(&world).await;
-        assert_eq!(asked_to_leave(&world), down);
+        assert_eq!(asked_to_leave(&world), Vec::from_iter(down.into_iter().rev()), "the latest request goes first");
         assert_eq!(canary::on(&world, "broker:2"), members);
     }
 }

@@ -21,7 +21,7 @@ use super::{
     objects::{IfUnchanged, apply_object},
 };
 use crate::{
-    api::v1alpha1::{BROKER_CONTAINER, MessageQueueCluster, Reason},
+    api::v1alpha1::{MessageQueueCluster, Reason},
     api_error::describe_error,
     cluster_view::pod_resize::{RESIZE_ANNOTATION, ResizeRecord, ResizeState},
     reconciler::{Context, Error, ErrorContext},
@@ -85,7 +85,7 @@ async fn resize(pods: &Api<Pod>, pod: &PodFacts, planned: &PodResize, outcome: &
         ResizeStep::Wait => return Ok(()),
         ResizeStep::Record(state) => state.clone(),
         ResizeStep::Request => {
-            let patch = json!({ "spec": { "containers": [{ "name": BROKER_CONTAINER, "resources": to }] } });
+            let patch = to.patch();
             let Err(error) =
                 pods.patch_subresource("resize", name, &PatchParams::default(), &Patch::Strategic(patch)).await
             else {
@@ -95,7 +95,7 @@ async fn resize(pods: &Api<Pod>, pod: &PodFacts, planned: &PodResize, outcome: &
                 kube::Error::Api(status) if matches!(status.code, 404 | 405) => {
                     ResizeState::Failed("that needs Kubernetes 1.33 or later".into())
                 }
-                // For example, the QoS class would change, or a quota or the operator's role forbids it.
+                // For example, the QoS class would change, or the operator's role forbids it.
                 kube::Error::Api(status) if matches!(status.code, 400 | 403 | 422) => {
                     ResizeState::Failed(format!("{:.500}", describe_error(&error)))
                 }

@@ -116,11 +116,11 @@ pub fn plan(
         _ => {
             let is_done = not_updated.is_empty() && members.iter().all(Member::is_ready);
             let roll = roll(&gate);
-            // If the window ends before any member has had its turn, the update waits for the next one.
+            // Until a member has had its turn, the update can wait for the next window, and repairs can do without it.
             let is_untouched = |it: &Member<'_>| {
                 (it.is_early || (it.stage == Stage::LastGood && !it.set_is_current)) && !roll.write.contains(&it.number)
             };
-            if mqc.spec.maintenance.is_none() || not_updated.is_empty() || !members.iter().all(is_untouched) {
+            if not_updated.is_empty() || !members.iter().all(is_untouched) {
                 status.last_good_spec = is_done.then(|| pinned(mqc, cluster));
             }
             roll

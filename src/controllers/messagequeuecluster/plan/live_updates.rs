@@ -6,10 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::pod_resize::{self, PodResize};
+use super::{
+    harmful_change,
+    pod_resize::{self, PodResize},
+};
 use crate::{
     api::v1alpha1::Reason,
-    cluster_view::{observe::ObservedCluster, validate::ValidatedCluster},
+    cluster_view::{disruption::Disruption, observe::ObservedCluster, validate::ValidatedCluster},
     reconciler::blocked_reason::Blocker,
 };
 
@@ -68,7 +71,8 @@ pub(super) fn plan(cluster: &ValidatedCluster, observed: &ObservedCluster, leaf:
             plan.waits = Some(Blocker { reason: Reason::SettingsRejected, message });
         }
     }
-    plan.resize = pod_resize::next(cluster, observed, now);
+    let harm = cluster.live.resizing.as_ref().and_then(|_| harmful_change::after_resize(cluster, observed, now));
+    plan.resize = pod_resize::next(cluster, observed, now).filter(|_| harm.is_none());
     let pending: BTreeSet<&u32> = plan.templates.iter().chain(&plan.settings).chain(plan.pods.keys()).collect();
     let pending = Vec::from_iter(pending.into_iter().map(|number| cluster.names.pod(*number))).join(", ");
     let applying = (!pending.is_empty()).then(|| Blocker {
@@ -76,7 +80,8 @@ pub(super) fn plan(cluster: &ValidatedCluster, observed: &ObservedCluster, leaf:
         message: format!("the new settings have yet to reach {pending}"),
     });
     let resizing = plan.resize.as_ref().map(|resize| resize.progress(cluster, observed));
-    plan.waits = plan.waits.or(applying).or(resizing).or_else(|| compatibility_pending(cluster, observed));
+    plan.resize.take_if(|resize| observed.refused.contains_key(&Disruption::Resize(resize.member)));
+    plan.waits = plan.waits.or(harm).or(applying).or(resizing).or_else(|| compatibility_pending(cluster, observed));
     plan
 }
 

@@ -24,13 +24,15 @@ use super::{
         validate::ValidatedCluster,
     },
     choose_member_to_remove, expected_members, member_replacement,
-    rolling_restart::{PodRemoval, RollingRestart, others_unfit},
+    priority::{self, Work},
+    rolling_restart::{PodRemoval, RollingRestart, others_unfit, without_lags_of},
     storage_class_change,
     zone_rebalancing::{self, RebalanceStep},
 };
 use crate::{
     api::v1alpha1::{DeletionPolicy, MessageQueueClusterStatus, Reason},
     broker_admin::{ExpectedMember, MoveState, Rebalance, SpaceShortage},
+    cluster_view::disruption::Disruption,
     reconciler::blocked_reason::Blocker,
 };
 
@@ -109,7 +111,9 @@ fn next_step(
         };
     }
     // A hibernated cluster has no brokers to ask. For a frozen cluster, the reason is already reported.
-    if cluster.hibernate || cluster.frozen {
+    let needs_repair = || priority::first(cluster, observed).is_some_and(|(work, _)| work.is_repair());
+    let goes_on = || cluster.is_frozen_by_change(observed) && (status.leaving.is_some() || needs_repair());
+    if cluster.hibernate || (cluster.frozen && !goes_on()) {
         return (None, None);
     }
     if let Some(name) =
@@ -125,6 +129,11 @@ fn next_step(
     }
     let recorded = status.leaving_member().filter(|number| cluster.members.contains(number));
     let due = member_replacement::due(cluster, observed).filter(|_| !observed.is_new(status));
+    if let Some(step) =
+        recorded.zip(due).and_then(|(current, due)| give_way(cluster, status, observed, roll, current, due))
+    {
+        return step;
+    }
     let Some(number) = recorded.or(due).or_else(|| choose_member_to_remove::next(cluster, observed, now)) else {
         if let Some((removal, said)) = zone_rebalancing::begin(cluster, status, observed, roll) {
             return (Some(removal), Some(said));
@@ -203,7 +212,7 @@ fn next_step(
             if let Some(zone) = target_zone.filter(|_| zone_rebalancing::is_copying(observed)) {
                 return (None, said(format!("{name} is to be replaced once replicas are copied to zone {zone}")));
             }
-            replace(cluster, observed, roll, number, recorded.is_some(), because.or(noted))
+            replace(cluster, status, observed, roll, number, recorded.is_some(), because.or(noted))
         }
         (_, recorded) => match removal_blocker(cluster, observed, roll, number) {
             Some(why) => {
@@ -222,9 +231,39 @@ fn next_step(
     }
 }
 
+/// Interrupts the removal of `current` for the repair of `urgent`. It begins again afterwards.
+fn give_way(
+    cluster: &ValidatedCluster,
+    status: &MessageQueueClusterStatus,
+    observed: &ObservedCluster,
+    roll: &RollingRestart,
+    current: u32,
+    urgent: u32,
+) -> Option<(Option<MemberRemoval>, Option<Blocker>)> {
+    let (name, is_repair) = (cluster.names.pod(current), |number| Work::of(cluster, observed, number).is_repair());
+    let stuck = status.successor().filter(|it| member_replacement::cannot_start(cluster, observed, *it));
+    let can_be_undone = observed.membership_state(&name) == MembershipState::Member && observed.has_joined(&name);
+    let is_other = urgent != current && Some(urgent) != stuck;
+    let goes_first = is_other && is_repair(urgent) && (!is_repair(current) || stuck.is_some());
+    if !can_be_undone || !goes_first || removal_blocker(cluster, observed, roll, urgent).is_some() {
+        return None;
+    }
+    // A successor that cannot start leaves, since it may hold the quota that the repair needs.
+    let Some(successor) = stuck else {
+        let because = member_replacement::reason(cluster, observed, urgent);
+        let because = because.or_else(|| member_replacement::on_request(observed, urgent));
+        return Some(replace(cluster, status, observed, roll, urgent, false, because));
+    };
+    let message = format!("{name} stays for now, since {} is to be replaced first", cluster.names.pod(urgent));
+    let name = cluster.names.pod(successor);
+    let removal = MemberRemoval { name, step: RemovalStep::Note, replaced_because: None, rebalance: None };
+    Some((Some(removal), Some(Blocker { reason: Reason::Scaling, message })))
+}
+
 /// Replaces a member: records the replacement, lets the successor join, and then removes the member.
 fn replace(
     cluster: &ValidatedCluster,
+    status: &MessageQueueClusterStatus,
     observed: &ObservedCluster,
     roll: &RollingRestart,
     number: u32,
@@ -234,8 +273,9 @@ fn replace(
     let name = cluster.names.pod(number);
     let why = because.clone().unwrap_or_default();
     let needs_successor = is_noted && !storage_class_change::is_abandoned(cluster, observed, number);
-    let waits = removal_blocker(cluster, observed, roll, number)
-        .or_else(|| member_replacement::successor_is_missing(cluster, observed, number).filter(|_| needs_successor));
+    let waits = removal_blocker(cluster, observed, roll, number).or_else(|| {
+        member_replacement::successor_is_missing(cluster, status, observed, number).filter(|_| needs_successor)
+    });
     let said = |message| Some(Blocker { reason: Reason::Scaling, message });
     if let Some(waits) = waits {
         return (None, said(format!("{name} is to be replaced, since {why}; it stays for now: {waits}")));
@@ -262,7 +302,7 @@ pub fn pod_without_replicas(
     status: &MessageQueueClusterStatus,
     observed: &ObservedCluster,
 ) -> Option<PodRemoval> {
-    let number = cluster.going?;
+    let number = cluster.going.filter(|number| !observed.refused.contains_key(&Disruption::Restart(*number)))?;
     let since = status.leaving.as_ref()?.since.parse::<Timestamp>().ok()?;
     let member = observed.members.get(&number)?;
     let is_former = |pod: &&PodFacts| !pod.going && pod.created.is_some_and(|created| created < since);
@@ -345,7 +385,7 @@ fn queues(queues: &[String]) -> String {
     }
 }
 
-/// Why the member cannot leave yet. Rolling restarts and drains come first, and other members must be up and in sync.
+/// Why the member cannot leave yet. More urgent [`Work`] comes first, and other members must be up and in sync.
 /// This does not apply to a member that never joined, because it has no replicas.
 pub fn removal_blocker(
     cluster: &ValidatedCluster,
@@ -369,10 +409,8 @@ pub fn removal_blocker(
         Ok(lost) => lost,
         Err(why) => return Some(why.to_string()),
     };
-    let is_damaged = observed.requests.replacements.contains(&number)
-        && observed.health().any(|(member, health)| member == number && health.groups.quarantined > 0);
-    // A roll waits until lost or damaged members are replaced, so the replacement must not wait for the roll.
-    if let Some(outdated) = roll.outdated.first().filter(|_| lost.is_empty() && !is_damaged) {
+    let comes_later = Work::of(cluster, observed, number) > Work::RollingRestart;
+    if let Some(outdated) = roll.outdated.first().filter(|_| comes_later && !roll.is_halted) {
         let state = match observed.requests.restarts.contains(outdated) {
             true => "is to be restarted first",
             false => "does not run the present template yet",
@@ -381,27 +419,15 @@ pub fn removal_blocker(
     }
     let members: Vec<u32> = members.into_iter().filter(|member| *member == number || !lost.contains(member)).collect();
     let pods = members.iter().filter(|n| **n != number).filter_map(|n| observed.members.get(n)?.pod.as_ref());
-    if let Some(pod) = pods.into_iter().find(|pod| pod.going || pod.node_going) {
-        return Some(format!("{} or its node is going away", pod.name));
+    if let Some(pod) = pods.into_iter().find(|pod| pod.going) {
+        return Some(format!("{} is stopping", pod.name));
     }
     let absent: Vec<String> = lost.iter().chain([&number]).map(|member| cluster.names.pod(*member)).collect();
-    others_unfit(&cluster.names, &members, &without_lags_of(observed, &absent, !lost.is_empty()), number)
-}
-
-/// A copy of `observed` without the lags of `absent` members, whose removal may be the remedy.
-///
-/// If members are lost, groups without a leader do not count either. A person may have to recover them, and the removal
-/// of other members need not wait for that.
-pub fn without_lags_of(observed: &ObservedCluster, absent: &[String], some_are_lost: bool) -> ObservedCluster {
-    let mut seen = observed.clone();
-    for health in seen.members.values_mut().filter_map(|member| member.answer.as_mut()?.as_mut().ok()) {
-        if !health.behind.is_empty() && health.behind.keys().all(|behind| absent.contains(behind)) {
-            (health.groups.lagging, health.groups.under_replicated) = (0, 0);
-            health.behind.clear();
-        }
-        if some_are_lost {
-            health.groups.without_leader = 0;
-        }
+    let mut seen = without_lags_of(observed, &absent);
+    // A person may have to recover the groups that lost members have left without a leader. No removal waits for that.
+    if !lost.is_empty() {
+        let brokers = seen.members.values_mut().filter_map(|member| member.answer.as_mut()?.as_mut().ok());
+        brokers.for_each(|health| health.groups.without_leader = 0);
     }
-    seen
+    others_unfit(&cluster.names, &members, &seen, number)
 }

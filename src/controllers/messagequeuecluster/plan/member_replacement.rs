@@ -6,7 +6,12 @@
 use std::collections::BTreeSet;
 
 use super::{
-    super::{archive_settings::BootstrapMode, observe::ObservedCluster, validate::ValidatedCluster},
+    super::{
+        archive_settings::BootstrapMode,
+        observe::{MemberFacts, ObservedCluster},
+        validate::ValidatedCluster,
+    },
+    priority::{self, Work},
     storage_class_change,
 };
 use crate::{api::v1alpha1::MessageQueueClusterStatus, formats::pluralize::counted};
@@ -23,14 +28,12 @@ pub fn due(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<u32
     if !is_possible(cluster, observed) {
         return None;
     }
-    let is_member = |number: &u32| cluster.members.contains(number) && cluster.going != Some(*number);
-    storage_class_change::abandoned(cluster, observed)
-        .or_else(|| observed.lost.keys().copied().find(is_member))
-        .or_else(|| observed.requests.down.iter().copied().find(is_member))
-        .or_else(|| cluster.members.iter().copied().find(|n| is_member(n) && cluster.places.is_drained(*n)))
-        // Members that are too many leave first, so that the others stay spread over the zones.
-        .or_else(|| observed.requests.replacements.iter().copied().find(is_member).filter(|_| cluster.surplus == 0))
-        .or_else(|| storage_class_change::next(cluster, observed))
+    // An abandoned member holds nothing, and leaves at once.
+    storage_class_change::abandoned(cluster, observed).or_else(|| match priority::first(cluster, observed)? {
+        (Work::ScaleDown | Work::RebalanceZones, _) => None,
+        (Work::ChangeStorageClass, _) => storage_class_change::next(cluster, observed),
+        (_, number) => Some(number),
+    })
 }
 
 /// Says that a user has asked for the member's replacement; None if nobody has.
@@ -104,12 +107,32 @@ pub fn lost(members: &[u32], observed: &ObservedCluster) -> Result<BTreeSet<u32>
     }
 }
 
+/// Is it a new member whose pod Kubernetes does not create, schedule or start?
+pub fn cannot_start(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32) -> bool {
+    let is_stuck = |member: &MemberFacts| {
+        member.start_blocker.is_some()
+            || member.pod.as_ref().is_some_and(|pod| pod.unschedulable.is_some() || pod.template_fails())
+    };
+    observed.members.get(&number).is_some_and(is_stuck) && !observed.has_joined(&cluster.names.pod(number))
+}
+
 /// Why the member cannot leave yet: its successor has not joined.
-pub fn successor_is_missing(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32) -> Option<String> {
+pub fn successor_is_missing(
+    cluster: &ValidatedCluster,
+    status: &MessageQueueClusterStatus,
+    observed: &ObservedCluster,
+    number: u32,
+) -> Option<String> {
     let (_, health) = observed.quorum_member()?;
     let has_joined = |name: &str| health.members.iter().any(|m| m.id.is_some() && m.ready && m.name == name);
     // Other lost members do not count as missing successors, because they are replaced later.
-    let others = cluster.members.iter().filter(|other| **other != number && !observed.is_given_up(**other));
-    let others = others.map(|other| cluster.names.pod(*other));
-    others.into_iter().find(|name| !has_joined(name)).map(|name| format!("{name} has not joined yet"))
+    let others = cluster.members.iter().copied().filter(|other| *other != number && !observed.is_given_up(*other));
+    let mut missing = Vec::from_iter(others.filter(|other| !has_joined(&cluster.names.pod(*other))));
+    // A repair waits for no new member but its successor, and not for that if it is stuck and another can stand in.
+    if Work::of(cluster, observed, number).is_repair() {
+        let has_enough = missing.len() < cluster.surplus;
+        let is_needed = |other: u32| status.successor().map_or(!has_enough, |successor| successor == other);
+        missing.retain(|other| is_needed(*other) && !(has_enough && cannot_start(cluster, observed, *other)));
+    }
+    missing.first().map(|other| format!("{} has not joined yet", cluster.names.pod(*other)))
 }

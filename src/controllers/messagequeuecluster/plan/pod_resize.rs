@@ -5,7 +5,10 @@
 
 use jiff::Timestamp;
 
-use super::super::maintenance::update_broken_members::{has_template, why_down};
+use super::{
+    super::maintenance::update_broken_members::{has_template, why_down},
+    harmful_change,
+};
 use crate::{
     api::v1alpha1::Reason,
     cluster_view::{
@@ -87,7 +90,13 @@ pub(super) fn next(cluster: &ValidatedCluster, observed: &ObservedCluster, now: 
             && (resizing.is_some() || member.pod.as_ref().is_some_and(is_reverted))
             && matches!(state(member), None | Some(ResizeState::RequestedAt(_)))
     });
-    let (number, member) = due.min_by_key(|(_, member)| (state(member).is_none(), !member.is_ready()))?;
+    let lacks_memory = |member: &MemberFacts| harmful_change::symptom(member, now).is_some();
+    let (number, member) = due.min_by_key(|(_, it)| (state(it).is_none(), !lacks_memory(it), !it.is_ready()))?;
+    // A member that has failed since its resize may have done so because of it.
+    let has_failed = |it: &MemberFacts| state(it) == Some(ResizeState::Done) && !it.is_ready();
+    if resizing.is_some() && state(member).is_none() && observed.members.values().any(has_failed) {
+        return Some(PodResize { member: *number, step: ResizeStep::Wait, to });
+    }
     Some(PodResize { member: *number, step: step(member, &to, now), to })
 }
 
@@ -108,7 +117,10 @@ fn step(member: &MemberFacts, to: &Resources, now: Timestamp) -> ResizeStep {
     };
     let is_requested = facts.desired.includes(to);
     if is_requested && facts.actual.as_ref().is_none_or(|actual| actual.includes(to)) && member.is_ready() {
-        return ResizeStep::Record(ResizeState::Done);
+        return match harmful_change::is_settling(pod, to, now) {
+            true => ResizeStep::Wait,
+            false => ResizeStep::Record(ResizeState::Done),
+        };
     }
     let timeout = if is_requested && facts.is_infeasible { INFEASIBLE_AFTER_SECONDS } else { TIMEOUT_SECONDS };
     match (now.as_second().saturating_sub(*since) >= timeout, is_requested) {

@@ -10,10 +10,9 @@ use super::{
         validate::ValidatedCluster,
     },
     canary_rollout::RolloutPlan,
-    member_removal::without_lags_of,
-    rolling_restart::{PodRemoval, RollingRestart, others_unfit},
+    rolling_restart::{PodRemoval, RollingRestart, needed_although_failing, others_unfit},
 };
-use crate::api::v1alpha1::Reason;
+use crate::{api::v1alpha1::Reason, cluster_view::disruption::Disruption};
 
 /// An update goes first, since its restarts also fulfil the request. `hold` says why no running member may restart now.
 pub fn add_to(
@@ -32,7 +31,10 @@ pub fn add_to(
     if requested.is_empty() || roll.removal.is_some() || is_checking || observed.requests.has_new {
         return;
     }
-    let Some(removal) = next(&requested, &observed.with_recent_health(), now) else { return };
+    let is_allowed = |number: &u32| !observed.refused.contains_key(&Disruption::Restart(*number));
+    let allowed = Vec::from_iter(requested.into_iter().filter(is_allowed));
+    roll.is_halted |= allowed.is_empty() && roll.held.is_none() && roll.updating_member.is_none();
+    let Some(removal) = next(&allowed, &observed.with_recent_health(), now) else { return };
     match find_blocker(&removal, cluster, observed, hold) {
         Some(why) => drop(roll.held.get_or_insert(format!("{} waits for its turn: {why}", removal.pod))),
         None => roll.removal = Some(removal),
@@ -69,13 +71,11 @@ fn find_blocker(
     observed: &ObservedCluster,
     hold: Option<&str>,
 ) -> Option<String> {
-    let unfit = |observed: &ObservedCluster| others_unfit(&cluster.names, &cluster.members, observed, removal.member);
+    let check = if removal.failed { needed_although_failing } else { others_unfit };
     match hold {
         _ if cluster.frozen => Some("it might not start again; the condition Degraded says what to correct".into()),
         _ if removal.broken => None,
         Some(why) => Some(why.to_owned()),
-        // The restart may be what lets its replicas catch up.
-        None if removal.failed => unfit(&without_lags_of(observed, std::slice::from_ref(&removal.pod), false)),
-        None => unfit(observed),
+        None => check(&cluster.names, &cluster.members, observed, removal.member),
     }
 }

@@ -3,27 +3,33 @@
 //! A member gets a new template only when it is that member's turn. A pod that is created again earlier still has the
 //! old template, so a bad template never reaches a second member.
 //!
-//! Missing members come first, and then members that cannot run with their present template. Healthy members follow one
-//! at a time, the metadata's leader last.
+//! Missing members come first, then members that cannot run with their present template, and then those that run but
+//! fail. Healthy members follow one at a time, the metadata's leader last.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
 
-use super::super::{
-    observe::{MemberFacts, ObservedCluster, StatefulSetFacts},
-    validate::ValidatedCluster,
+use super::{
+    super::{
+        observe::{MemberFacts, ObservedCluster, StatefulSetFacts},
+        validate::ValidatedCluster,
+    },
+    harmful_change,
 };
 use crate::{
     api::v1alpha1::Names,
     broker_admin::{Health, MemberState},
+    cluster_view::disruption::Disruption,
     formats::pluralize::counted,
-    reconciler::elapsed,
+    reconciler::{blocked_reason::Blocker, elapsed},
 };
 
 /// If a member has had no pod for this long, its template is at fault. For example, a quota may refuse the pod.
 /// Normally, a new pod exists after about a second.
 pub const PODLESS: Duration = Duration::from_secs(30);
+/// A member that is unfit for this long is not merely restarting, and its template may be at fault.
+const FAILING_AFTER: Duration = Duration::from_secs(60);
 
 /// A pod to remove. The module `remove_pod` first checks whether the other members can do without it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +41,7 @@ pub struct PodRemoval {
     /// The pod cannot run with its present template. It is removed without asking the brokers, unless its broker runs
     /// after all.
     pub broken: bool,
-    /// The pod fails, and is rolled back or restarted on request. Its removal does not depend on its own broker.
+    /// The pod fails, and is updated, rolled back or restarted on request. Its removal does not depend on its own broker.
     pub failed: bool,
     /// The client Service no longer includes the pod, so its broker can stop at once.
     pub at_once: bool,
@@ -50,6 +56,10 @@ pub struct RollingRestart {
     pub held: Option<String>,
     /// The member that gets the present template now.
     pub updating_member: Option<u32>,
+    /// How the template has harmed a member, so that no other gets it.
+    pub harm: Option<Blocker>,
+    /// Does the next member wait for a person or for the platform? Other work then need not wait for it.
+    pub is_halted: bool,
 }
 
 /// What the canary allows.
@@ -72,6 +82,8 @@ struct RestartCandidate<'a> {
     placement: String,
     /// Is the present template the reason why the member does not run?
     broken: bool,
+    /// Does it run, but has been unfit for [`FAILING_AFTER`]?
+    failing: bool,
     /// Is it ahead of the members that wait for a maintenance window?
     is_early: bool,
 }
@@ -94,9 +106,9 @@ pub fn plan_restart(
         .map(|number| {
             let member = observed.members.get(number).unwrap_or(&absent);
             let Some(early) = cluster.deferred.early_for(*number) else {
-                return restart_candidate(cluster, *number, member, &inputs, now);
+                return restart_candidate(cluster, observed, *number, member, &inputs, now);
             };
-            let candidate = restart_candidate(cluster, *number, member, &early.current_inputs(leaf), now);
+            let candidate = restart_candidate(cluster, observed, *number, member, &early.current_inputs(leaf), now);
             match cluster.deferred.causes.contains_key(number) {
                 true => candidate,
                 false => RestartCandidate { set_differs: false, pod_differs: false, ..candidate },
@@ -134,16 +146,32 @@ pub fn plan_restart(
     }
     let cut_off = super::unreachable_members::next(cluster, observed, leaf);
     let cut_off = candidates.iter().find(|it| Some(it.number) == cut_off && it.pod_differs);
-    let Some(next) = cut_off.or_else(|| next_candidate(cluster, observed, gate, &candidates)) else { return roll };
+    let Some(next) = cut_off.or_else(|| next_candidate(cluster, observed, gate, &candidates, now)) else { return roll };
     let broken = next.broken && !spoiled_others(&candidates, next);
-    let failed = gate.failed.contains(&next.number) || cut_off.is_some();
-    let check = if failed { others_unready } else { others_unfit };
-    let unfit = || check(&cluster.names, &cluster.members, observed, next.number);
+    let (names, members) = (&cluster.names, &cluster.members);
+    let is_known_bad = gate.failed.contains(&next.number) || cut_off.is_some();
+    let is_out = next.failing && !serves(next.member) && !failed_before(cluster, observed, &candidates, next);
+    let failed = is_known_bad || is_out;
+    let unfit = || match (is_known_bad, is_out) {
+        (true, _) => others_unready(names, members, observed, next.number),
+        (false, true) => needed_although_failing(names, members, observed, next.number),
+        (false, false) => others_unfit(names, members, observed, next.number),
+    };
     let closed = gate.closed.clone().filter(|_| cut_off.is_none() && !(broken && gate.exempt.contains(&next.number)));
     let why = closed.or_else(|| (!broken).then(|| hold.map(str::to_owned).or_else(unfit)).flatten());
     let name = cluster.names.pod(next.number);
     if let Some(why) = why {
         roll.held = Some(format!("{name} waits for its turn: {why}"));
+        return roll;
+    }
+    let updated = candidates.iter().filter(|it| !it.pod_differs).map(|it| it.member);
+    // A canary has its own verdict.
+    if cluster.rollout.canary.is_none() {
+        roll.harm = harmful_change::after_resize(cluster, observed, now)
+            .or_else(|| harmful_change::after_restart(cluster, updated, next.member, now));
+    }
+    roll.is_halted = roll.harm.is_some() || observed.refused.contains_key(&Disruption::Update(next.number));
+    if roll.is_halted {
         return roll;
     }
     roll.updating_member = Some(next.number);
@@ -166,6 +194,7 @@ pub fn plan_restart(
 
 fn restart_candidate<'a>(
     cluster: &ValidatedCluster,
+    observed: &ObservedCluster,
     number: u32,
     member: &'a MemberFacts,
     inputs: &BTreeSet<String>,
@@ -175,8 +204,13 @@ fn restart_candidate<'a>(
     let source = cluster.archives.source_of(number).map(|source| source.mark());
     let lacks_source = |noted: &Option<String>| source.is_some() && *noted != source;
     let podless = member.podless_since.is_some_and(|since| elapsed(since, now) >= PODLESS);
+    // A blank member is not meant to be ready, unless there is a cluster to join.
+    let should_serve = member.health().is_none_or(|it| it.cluster_id.is_some()) || observed.quorum_member().is_some();
+    let is_reachable = member.pod.as_ref().is_some_and(|pod| pod.node_unreachable_since.is_none());
+    let may_return = is_reachable && !observed.is_given_up(number);
     RestartCandidate {
         number,
+        failing: should_serve && may_return && member.unfit_since.is_some_and(|it| elapsed(it, now) >= FAILING_AFTER),
         member,
         placement: cluster.places.next(number).to_string(),
         set_differs: member.stateful_set.as_ref().is_none_or(|s| differs(&s.inputs) || lacks_source(&s.source)),
@@ -210,13 +244,14 @@ fn misplaced(candidate: &RestartCandidate<'_>) -> Option<PodRemoval> {
     })
 }
 
-/// The next member to restart: broken members first, the metadata's leader last. Skips members whose pod is being
+/// The next member to restart: broken and failing members first, the metadata's leader last. Skips members whose pod is being
 /// created or deleted.
 fn next_candidate<'a>(
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,
     gate: &CanaryGate,
     candidates: &'a [RestartCandidate<'a>],
+    now: Timestamp,
 ) -> Option<&'a RestartCandidate<'a>> {
     let leader = observed.quorum_member().and_then(|(_, h)| h.metadata_leader.clone());
     let due = |candidate: &&RestartCandidate<'_>| match &candidate.member.pod {
@@ -227,7 +262,10 @@ fn next_candidate<'a>(
         let leads = leader.as_deref() == Some(&cluster.names.pod(t.number));
         // A member whose StatefulSet has the new template keeps its turn, or two could get it at once.
         let is_untouched = t.set_differs && cluster.rollout.canary.is_some();
-        (!t.broken, !gate.failed.contains(&t.number), is_untouched, leads, t.number)
+        // Of several that fail, the newest pod is the likeliest cause.
+        let failing = Reverse(t.failing.then(|| t.member.pod.as_ref().and_then(|pod| pod.created)));
+        let has_memory = harmful_change::symptom(t.member, now).is_none();
+        (!t.broken, !gate.failed.contains(&t.number), is_untouched, failing, has_memory, leads, t.number)
     })
 }
 
@@ -247,11 +285,65 @@ fn spoiled_others(candidates: &[RestartCandidate<'_>], member: &RestartCandidate
     })
 }
 
+/// Has another member got the template that `member` would get, and does not serve with it? Without a quorum none
+/// serves, so only one that was restarted after `member` counts then.
+fn failed_before(
+    cluster: &ValidatedCluster,
+    observed: &ObservedCluster,
+    candidates: &[RestartCandidate<'_>],
+    member: &RestartCandidate<'_>,
+) -> bool {
+    let created = |it: &RestartCandidate<'_>| it.member.pod.as_ref().map(|pod| pod.created);
+    let is_later = |it: &RestartCandidate<'_>| created(it).is_none() || created(it) > created(member);
+    let mut have_it = candidates.iter().filter(|it| it.number != member.number && !it.set_differs && !it.pod_differs);
+    have_it.any(|it| {
+        !serves(it.member)
+            && !awaits_start(&cluster.names, observed, it.number)
+            && (observed.quorum_member().is_some() || is_later(it))
+    })
+}
+
+fn serves(member: &MemberFacts) -> bool {
+    member.is_ready() && member.health().is_some_and(|health| health.quorum)
+}
+
+/// Is it a new member that has no node yet? It has no replicas, so no repair waits for it.
+pub fn awaits_start(names: &Names, observed: &ObservedCluster, number: u32) -> bool {
+    let has_node = observed.members.get(&number).and_then(|it| it.pod.as_ref()).is_some_and(|pod| pod.node.is_some());
+    !has_node && observed.quorum_member().is_some() && !observed.has_joined(&names.pod(number))
+}
+
+/// Does the member take part in no quorum, while the others are up? Stopping it then costs nothing.
+fn is_cut_off(names: &Names, members: &[u32], observed: &ObservedCluster, member: u32) -> bool {
+    let (name, Some(facts)) = (names.pod(member), observed.members.get(&member)) else { return false };
+    let is_heard = observed.health().any(|(_, it)| it.members.iter().any(|known| known.name == name && known.live));
+    let is_out = match facts.health() {
+        Some(health) => !health.quorum,
+        None => !is_heard && facts.pod.as_ref().is_some_and(|pod| !pod.ready),
+    };
+    let responds =
+        |number: &u32| *number == member || observed.members.get(number).is_some_and(|it| it.health().is_some());
+    is_out && (observed.quorum_member().is_some() || members.iter().all(responds))
+}
+
+/// As [`others_unfit`], for a member that does not serve. Its restart may be what the others wait for.
+pub fn needed_although_failing(
+    names: &Names,
+    members: &[u32],
+    observed: &ObservedCluster,
+    member: u32,
+) -> Option<String> {
+    let members = Vec::from_iter(members.iter().copied().filter(|number| !awaits_start(names, observed, *number)));
+    others_unfit(names, &members, observed, member).filter(|_| !is_cut_off(names, &members, observed, member))
+}
+
 /// Why the other members cannot do without `member`; None if they can. A broker that does not answer is a reason too.
+/// The member's own lag is none.
 pub fn others_unfit(names: &Names, members: &[u32], observed: &ObservedCluster, member: u32) -> Option<String> {
     if all_blank(members, observed) {
         return None;
     }
+    let observed = &without_lags_of(observed, &[names.pod(member)]);
     let (own, others): (Vec<u32>, Vec<u32>) = members.iter().partition(|n| **n == member);
     let leads_few = |number: &u32| lacking(&names.pod(*number), observed.members.get(number)?.health()?);
     others
@@ -262,10 +354,27 @@ pub fn others_unfit(names: &Names, members: &[u32], observed: &ObservedCluster, 
 
 /// As [`others_unfit`], for a member that fails. It may be the reason why replicas lag, so only readiness counts.
 pub fn others_unready(names: &Names, members: &[u32], observed: &ObservedCluster, member: u32) -> Option<String> {
-    observed.members.get(&member)?.pod.as_ref().filter(|pod| pod.ready)?;
-    let unready =
-        members.iter().find(|n| **n != member && !observed.members.get(n).is_some_and(MemberFacts::is_ready))?;
+    observed
+        .members
+        .get(&member)?
+        .pod
+        .as_ref()
+        .filter(|pod| pod.ready && !is_cut_off(names, members, observed, member))?;
+    let mut others = members.iter().filter(|n| **n != member && !awaits_start(names, observed, **n));
+    let unready = others.find(|n| !observed.members.get(n).is_some_and(MemberFacts::is_ready))?;
     Some(format!("{} is not ready", names.pod(*unready)))
+}
+
+/// A copy of `observed` without the lags of `absent` members, whose restart or removal may be the remedy.
+pub fn without_lags_of(observed: &ObservedCluster, absent: &[String]) -> ObservedCluster {
+    let mut seen = observed.clone();
+    for health in seen.members.values_mut().filter_map(|member| member.answer.as_mut()?.as_mut().ok()) {
+        if !health.behind.is_empty() && health.behind.keys().all(|behind| absent.contains(behind)) {
+            (health.groups.lagging, health.groups.under_replicated) = (0, 0);
+            health.behind.clear();
+        }
+    }
+    seen
 }
 
 /// May anybody evict one member, for example with `kubectl drain`? Only the disruption budget limits such evictions, so

@@ -217,6 +217,8 @@ fn is_held_for_good(held: &Blocker) -> bool {
             | Reason::FactorFixedAtFounding
             | Reason::ServiceRefused
             | Reason::SettingsRejected
+            | Reason::PreflightFailed
+            | Reason::RolloutHalted
     )
 }
 

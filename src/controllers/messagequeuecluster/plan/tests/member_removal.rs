@@ -125,7 +125,7 @@ fn a_member_leaves_only_while_all_others_are_healthy() {
         ("another is down", |o| member(o, 1).answer = Some(Err(silence(1))), Some("demo-1-0 does not respond")),
         ("another catches up", |o| behind(o, "demo-1-0"), Some("replicas on demo-1-0 are still catching up")),
         ("it is down itself", |o| behind(o, "demo-2-0"), None),
-        ("another's node is drained", |o| pod(o, 1).node_going = true, Some("demo-1-0 or its node is going away")),
+        ("another's node is cordoned", |o| pod(o, 1).node_going = true, None),
         ("its own node is drained", |o| pod(o, 2).node_going = true, None),
         ("a roll", |o| pod(o, 0).inputs = Some("old".into()), Some("demo-0-0 does not run the present template yet")),
         ("no majority", |o| (0..3).for_each(|n| health(o, n).quorum = false), Some("leader does not respond")),

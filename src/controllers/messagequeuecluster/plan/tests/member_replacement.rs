@@ -78,7 +78,7 @@ fn two_lost_members_of_five_do_not_wait_for_each_other() {
         ),
         ("a third catches up", Some(3), |o| (add(o, 5), lags(o)).1, "replicas on demo-1-0 and demo-3-0 and demo-4-0"),
         ("a third has no quorum", Some(3), |o| (add(o, 5), health(o, 1).quorum = false).1, "demo-1-0 has no quorum"),
-        ("a third's node is drained", Some(3), |o| (add(o, 5), pod(o, 1).node_going = true).1, "demo-1-0 or its node"),
+        ("a third's node is cordoned", Some(3), |o| (add(o, 5), pod(o, 1).node_going = true).1, "demo-3-0 Ask"),
         ("a third is lost", None, |o| lose(o, 2), "quorum is lost, only 2 of 5 members"),
         ("no quorum", None, |o| (0..3).for_each(|n| health(o, n).quorum = false), "leader does not respond"),
     ];

@@ -64,7 +64,8 @@ fn in_progress(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
     if !p.user_is_set && p.observed.quorum_member().is_some() {
         return Some((Reason::SettingUser, "giving the brokers the user of the connection Secret".into()));
     }
-    if let Some(update) = updating(p, cluster) {
+    let is_halted = p.plan.held.iter().any(|b| matches!(b.reason, Reason::PreflightFailed | Reason::RolloutHalted));
+    if let Some(update) = updating(p, cluster).filter(|_| !is_halted) {
         return Some(update);
     }
     if p.held

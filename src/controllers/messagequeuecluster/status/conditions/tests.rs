@@ -65,6 +65,7 @@ impl Scene {
                 write: Default::default(),
                 outdated: Default::default(),
                 live: Default::default(),
+                updating_member: None,
                 removal: None,
                 allows_eviction: true,
                 drain: vec![],
