@@ -467,6 +467,9 @@ impl State {
 
     fn delete(&mut self, path: &str) -> (u16, Value) {
         match self.objects.get(path).cloned() {
+            Some(object) if has_finalizers(&object) && object["metadata"]["deletionTimestamp"].is_string() => {
+                (200, object)
+            }
             Some(mut object) if has_finalizers(&object) => {
                 object["metadata"]["deletionTimestamp"] = json!("2027-01-15T08:00:00Z");
                 (200, self.store(path, object))

@@ -1,8 +1,73 @@
-//! The shortest steps of faults that the simulator has found.
+//! Short steps for faults that the simulator has found.
 
-use super::{search::assert_holds, steps::Step::*};
+use super::{
+    model::SecretFault,
+    search::assert_holds,
+    steps::Step::{self, *},
+};
 
-#[test]
-fn a_healthy_cluster_is_upgraded_scaled_and_repaired() {
-    assert_holds(&[Settle, Edit("image: 'broker:2'"), Settle, Edit("members: 4"), Settle, DeleteNode(0), Settle]);
+const REPAIRS: Step = Edit("health: {replaceMembers: true}");
+const CERTIFICATE: Step = Edit("listeners: {clientTLS: {secretName: certs}}");
+const UPGRADE: Step = Edit("image: 'broker:2'");
+const SIDECAR: Step = Edit("pod: {metadata: {labels: {sidecar.istio.io/inject: 'true'}}}");
+const INBOUND_ONLY: Step =
+    Edit("pod: {metadata: {annotations: {traffic.sidecar.istio.io/excludeInboundPorts: '5680,5690'}}}");
+const OUTBOUND_TOO: Step =
+    Edit("pod: {metadata: {annotations: {traffic.sidecar.istio.io/excludeOutboundPorts: '5680,5690'}}}");
+
+macro_rules! regressions {
+    ($($(#[$attribute:meta])* $name:ident: $steps:expr;)*) => {
+        $(#[test]
+        $(#[$attribute])*
+        fn $name() {
+            assert_holds(&$steps);
+        })*
+    };
+}
+
+regressions! {
+    a_healthy_cluster_is_upgraded_scaled_and_repaired:
+        [Settle, UPGRADE, Settle, Edit("members: 4"), Settle, DeleteNode(0), Settle];
+
+    // Invariant 2.
+    no_pod_is_stopped_for_memory_that_a_quota_forbids:
+        [Edit("members: 1"), Settle, Quota("limits.memory", 150), Edit("resources: {limits: {memory: 1Gi}}"), Settle];
+    no_pod_is_stopped_while_a_quota_demands_a_limit_that_it_lacks: [Settle, Quota("limits.cpu", 100), UPGRADE, Settle];
+    no_pod_is_stopped_while_a_webhook_for_pods_is_down: [Settle, WebhookDown("pods"), UPGRADE, Settle];
+    no_pod_is_stopped_whose_volume_is_on_a_cordoned_node: [Settle, Cordon(1), UPGRADE, Settle];
+    no_pod_is_stopped_for_a_selector_that_matches_no_node: [Settle, Edit("pod: {spec: {nodeSelector: {pool: absent}}}")];
+    no_pod_is_stopped_for_more_memory_than_its_node_has:
+        [Settle, Edit("resources: {requests: {memory: 32Gi}, limits: {memory: 32Gi}}")];
+    no_pod_is_restarted_into_a_key_that_it_cannot_load:
+        [CERTIFICATE, Settle, BreakSecret(SecretFault::UnsupportedKey), Restart, Settle];
+
+    // Invariant 3.
+    a_resize_that_raises_an_alarm_stops_at_the_first_member:
+        [Settle, Edit("resources: {requests: {memory: 144Mi}, limits: {memory: 144Mi}}")];
+    a_disk_limit_waits_for_the_larger_volume:
+        [Settle, ForbidExpansion, Edit("storage: {size: 20Gi}, limits: {diskFreeLimit: 12Gi}"), Settle];
+
+    // Invariant 4.
+    a_cordon_holds_back_no_repair: [REPAIRS, Settle, DeleteNode(1), Cordon(2), Settle];
+    a_repair_goes_before_a_replacement_that_waits_for_a_node:
+        [REPAIRS, Settle, FillZone(1), Replace(1), Settle, BreakDisk(0), Settle];
+    a_claim_that_cannot_be_deleted_holds_back_no_repair:
+        [REPAIRS, Edit("storage: {deletionPolicy: Delete}"), Settle, HoldClaims, Replace(1), Settle, BreakDisk(0), Settle];
+
+    // Invariant 5.
+    a_cordon_holds_back_no_requested_replacement: [Settle, Cordon(0), Replace(1), Settle];
+    an_expired_certificate_is_reported: [CERTIFICATE, BreakSecret(SecretFault::Expired), Settle];
+    an_operator_that_is_blocked_reports_no_lost_quorum: [Settle, BlockOperator, Settle];
+
+    // Invariants 6 and 7.
+    a_new_cluster_in_a_strict_mesh_forms_with_the_annotations: [InjectSidecars, Settle, INBOUND_ONLY, OUTBOUND_TOO, Settle];
+    a_new_cluster_that_its_sidecars_cut_off_heals_with_a_revert: [SIDECAR];
+    #[ignore = "not fixed yet"]
+    a_new_cluster_that_never_gets_a_quorum_is_stalled: [SIDECAR, INBOUND_ONLY];
+    a_revert_reaches_a_member_that_its_sidecar_cuts_off: [Settle, SIDECAR];
+    #[ignore = "not fixed yet"]
+    a_revert_reaches_a_member_that_its_sidecar_keeps_behind: [Settle, SIDECAR, INBOUND_ONLY];
+    #[ignore = "not fixed yet"]
+    a_revert_reaches_the_successor_of_a_lost_member:
+        [Settle, DeleteNode(0), Edit("pod: {spec: {nodeSelector: {pool: absent}}}")];
 }

@@ -41,7 +41,7 @@ fn variable<T: std::str::FromStr>(name: &str) -> Option<Vec<T>> {
 }
 
 /// `HOLDFAST_SEEDS` seeds run from `HOLDFAST_SEED` on. A seed alone is traced, with only the steps at the positions in
-/// `HOLDFAST_STEPS` if that is set.
+/// `HOLDFAST_STEPS` if that is set. `HOLDFAST_WITH=Cordon+Replace` leaves out seeds whose steps lack these texts.
 #[test]
 #[ignore = "the operator still has known faults"]
 fn seeds_keep_the_invariants() {
@@ -52,9 +52,16 @@ fn seeds_keep_the_invariants() {
         return assert_holds(&variable("HOLDFAST_STEPS").map_or(steps.clone(), |kept| select(&steps, &kept)));
     }
     let (first, count) = (first.unwrap_or(0), count.unwrap_or(SEEDS));
+    let wanted = env::var("HOLDFAST_WITH").unwrap_or_default();
     let (mut failed, mut shortened) = (Vec::new(), BTreeSet::new());
     for seed in first..first + count {
+        if seed > first && (seed - first).is_multiple_of(50) {
+            println!("{} seeds have run, and {} have failed", seed - first, failed.len());
+        }
         let steps = seeds::steps(seed);
+        if !wanted.split('+').all(|text| format!("{steps:?}").contains(text)) {
+            continue;
+        }
         let Err(violation) = run(&steps, false) else { continue };
         failed.push(seed);
         // Shortening takes many runs, so each check gets it once.

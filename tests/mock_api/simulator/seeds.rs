@@ -144,5 +144,9 @@ pub fn steps(seed: u64) -> Vec<Step> {
     if steps.last() != Some(&Settle) {
         steps.push(Settle);
     }
+    if random.random_ratio(1, 4) {
+        let after_start = steps.iter().position(|step| *step == Settle).map_or(0, |at| at + 1);
+        steps.insert(after_start.min(steps.len() - 1), HoldClaims);
+    }
     steps
 }

@@ -53,6 +53,8 @@ pub enum Step {
     BlockOperator,
     /// New pods get a sidecar that demands its own mutual TLS.
     InjectSidecars,
+    /// Snapshots that never finish keep the present claims from being deleted. That excuses nothing.
+    HoldClaims,
     /// From now on, pods and replicas take several passes for each change.
     SlowDown,
 
@@ -104,6 +106,7 @@ impl Model {
             BreakSecret(fault) => self.break_secret(fault),
             BlockOperator => self.faults.blocks_operator = true,
             InjectSidecars => self.faults.injects_sidecars = true,
+            HoldClaims => self.hold_claims(),
             SlowDown => self.is_slow = true,
             Crash(at) => self.with_member(at, Self::crash),
             Hang(at) => self.with_member(at, Self::hang),

@@ -59,7 +59,9 @@ fn check_leftovers(model: &Model) -> Checked {
     let members = model.members();
     for path in model.api.below(&format!("{VOLUMES}data-demo-")) {
         let member = &path[VOLUMES.len() + "data-".len()..];
-        let is_marked = model.field(&path, "/metadata/annotations")["holdfast.dev/left"] == "true";
+        let metadata = model.field(&path, "/metadata");
+        let is_marked =
+            metadata["annotations"]["holdfast.dev/left"] == "true" || metadata["deletionTimestamp"].is_string();
         let is_gone = model.api.get(&config_path(member)).is_none() && !model.pods.contains_key(member);
         require(
             members.iter().any(|it| it == member) || (is_marked && is_gone),

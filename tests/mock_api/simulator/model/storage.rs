@@ -10,6 +10,7 @@ use crate::{
 };
 
 pub const CLASSES: &str = "/apis/storage.k8s.io/v1/storageclasses/";
+const SNAPSHOT_PROTECTION: &str = "snapshot.storage.kubernetes.io/pvc-as-source-protection";
 pub const DISKS: &str = "/api/v1/persistentvolumes/";
 
 impl Model {
@@ -73,6 +74,14 @@ impl Model {
             } else if others.len() < items(&finalizers).len() {
                 self.api.change(&path, |claim| claim["metadata"]["finalizers"] = json!(others));
             }
+        }
+    }
+
+    pub fn hold_claims(&self) {
+        for path in self.api.below(&format!("{VOLUMES}data-demo-")) {
+            self.api.change(&path, |claim| {
+                claim["metadata"]["finalizers"] = json!([CLAIM_PROTECTION, SNAPSHOT_PROTECTION])
+            });
         }
     }
 
