@@ -122,7 +122,8 @@ impl Simulation {
     }
 
     async fn settle(&mut self) -> Outcome {
-        let (mut idle, mut has_moved, mut late_changes) = (0, false, 0);
+        // A slow platform may still be busy with the last step.
+        let (mut idle, mut has_moved, mut late_changes) = (0, self.shared.model().is_slow, 0);
         for _ in 0..MAX_ROUNDS {
             let change = self.pass().await?;
             let is_done = {

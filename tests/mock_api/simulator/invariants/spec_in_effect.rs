@@ -56,11 +56,9 @@ fn unmet_of(model: &Model, member: &str) -> Option<&'static str> {
 
 /// A request that was neither refused nor carried out.
 pub fn open_request(model: &Model) -> Option<String> {
-    let is_open = |kind, member: &String, uid: &Option<String>| match kind {
-        RequestKind::ReplaceMember => {
-            model.brokers.has_joined(member) && model.pods.get(member).map(|it| &it.uid) == uid.as_ref()
-        }
-        _ => uid.is_some() && model.pods.get(member).map(|it| &it.uid) == uid.as_ref(),
+    let is_open = |kind, member: &String, uid: &Option<String>| {
+        let has_same_pod = uid.is_some() && model.pods.get(member).map(|it| &it.uid) == uid.as_ref();
+        model.brokers.has_joined(member) && (has_same_pod || kind == RequestKind::ReplaceMember)
     };
     let requests = model.accepted_requests();
     let open =
