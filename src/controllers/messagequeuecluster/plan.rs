@@ -174,8 +174,11 @@ pub fn plan(
     let is_refused = |number: &&u32| observed.refused.contains_key(&Disruption::Create(**number));
     rollout.keep_last_good.extend(roll.write.iter().filter(is_refused));
     let is_missing = |number: &u32| observed.members.get(number).is_none_or(|member| member.stateful_set.is_none());
+    let is_repair = status.leaving_member().is_some_and(|it| priority::Work::of(cluster, observed, it).is_repair());
+    // A repair must not depend on a change that no member has tried, so its successor gets what the others run.
     if let Some(successor) = status.successor().filter(|it| cluster.members.contains(it) && is_missing(it))
-        && cluster.is_frozen_by_change(observed)
+        && (cluster.is_frozen_by_change(observed)
+            || (is_repair && !cluster.frozen && roll.outdated.iter().any(|it| *it != successor)))
     {
         roll.write.insert(successor);
         rollout.keep_last_good.insert(successor);

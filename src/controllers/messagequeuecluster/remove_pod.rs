@@ -184,13 +184,20 @@ async fn others(ctx: &Context, mqc: &MessageQueueCluster, fresh: &ObservedCluste
 /// Do some groups have too few voters without this member, even if all replicas have caught up? The error names a group
 /// that has to catch up first, or a broker that does not answer.
 async fn few_voters(ctx: &Context, fresh: &ObservedCluster, pod: &str) -> Result<bool, String> {
-    let endpoints = fresh.members.values().filter_map(|m| m.endpoint.as_ref());
+    let reachable = || fresh.members.values().filter_map(|m| Some((m, m.endpoint.as_ref()?)));
+    let answers = join_all(reachable().map(|(_, endpoint)| ctx.brokers.groups(endpoint))).await;
     let mut small = false;
-    for answer in join_all(endpoints.map(|endpoint| ctx.brokers.groups(endpoint))).await {
+    for ((member, _), answer) in reachable().zip(answers) {
+        // The groups in which the member is behind lose no caught-up voter with it.
+        let mut own_lags = member.health().and_then(|health| health.behind.get(pod)).copied().unwrap_or(0);
         for group in answer.map_err(|error| error.to_string())? {
+            let voters = group.replicas.iter().filter(|replica| replica.voter).count();
             match group.impact_of_stopping(pod) {
                 StopImpact::Enough => {}
                 StopImpact::TooFewVoters => small = true,
+                StopImpact::TooFewInSync { .. } if own_lags > 0 && group.in_sync_replicas == Some(voters - 1) => {
+                    own_lags -= 1;
+                }
                 StopImpact::TooFewInSync { left, needed } => {
                     return Err(format!(
                         "group {} would have {left} of the {needed} caught-up voters it needs",

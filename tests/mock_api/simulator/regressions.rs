@@ -30,6 +30,10 @@ regressions! {
         [Settle, UPGRADE, Settle, Edit("members: 4"), Settle, DeleteNode(0), Settle];
 
     // Invariant 2.
+    an_infeasible_resize_does_not_become_a_restart:
+        [Edit("members: 1"), Settle, Edit("resources: {requests: {memory: 32Gi}, limits: {memory: 32Gi}}"), Settle];
+    a_deferred_resize_does_not_become_a_restart:
+        [Edit("members: 1"), Settle, FillNode(0), Edit("resources: {requests: {memory: 1Gi}, limits: {memory: 1Gi}}"), Settle];
     no_pod_is_stopped_for_memory_that_a_quota_forbids:
         [Edit("members: 1"), Settle, Quota("limits.memory", 150), Edit("resources: {limits: {memory: 1Gi}}"), Settle];
     no_pod_is_stopped_while_a_quota_demands_a_limit_that_it_lacks: [Settle, Quota("limits.cpu", 100), UPGRADE, Settle];
@@ -48,6 +52,8 @@ regressions! {
         [Settle, ForbidExpansion, Edit("storage: {size: 20Gi}, limits: {diskFreeLimit: 12Gi}"), Settle];
 
     // Invariant 4.
+    a_bad_image_does_not_keep_a_lost_member_from_being_replaced:
+        [REPAIRS, Settle, DeleteNode(0), Run(3), Edit("image: 'broker:absent'"), Settle];
     a_cordon_holds_back_no_repair: [REPAIRS, Settle, DeleteNode(1), Cordon(2), Settle];
     a_repair_goes_before_a_replacement_that_waits_for_a_node:
         [REPAIRS, Settle, FillZone(1), Replace(1), Settle, BreakDisk(0), Settle];
@@ -65,9 +71,9 @@ regressions! {
     #[ignore = "not fixed yet"]
     a_new_cluster_that_never_gets_a_quorum_is_stalled: [SIDECAR, INBOUND_ONLY];
     a_revert_reaches_a_member_that_its_sidecar_cuts_off: [Settle, SIDECAR];
-    #[ignore = "not fixed yet"]
     a_revert_reaches_a_member_that_its_sidecar_keeps_behind: [Settle, SIDECAR, INBOUND_ONLY];
-    #[ignore = "not fixed yet"]
+    a_revert_reaches_a_successor_that_runs_but_cannot_join:
+        [REPAIRS, Settle, SIDECAR, INBOUND_ONLY, BreakDisk(0), StopZone(1), Settle];
     a_revert_reaches_the_successor_of_a_lost_member:
         [Settle, DeleteNode(0), Edit("pod: {spec: {nodeSelector: {pool: absent}}}")];
 }

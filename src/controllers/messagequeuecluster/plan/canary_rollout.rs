@@ -118,7 +118,9 @@ pub fn plan(
             let roll = roll(&gate);
             // Until a member has had its turn, the update can wait for the next window, and repairs can do without it.
             let is_untouched = |it: &Member<'_>| {
-                (it.is_early || (it.stage == Stage::LastGood && !it.set_is_current)) && !roll.write.contains(&it.number)
+                let exists = observed.members.get(&it.number).is_some_and(|member| member.stateful_set.is_some());
+                (it.is_early || (it.stage == Stage::LastGood && !it.set_is_current))
+                    && !(exists && roll.write.contains(&it.number))
             };
             if not_updated.is_empty() || !members.iter().all(is_untouched) {
                 status.last_good_spec = is_done.then(|| pinned(mqc, cluster));

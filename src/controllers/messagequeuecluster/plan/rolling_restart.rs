@@ -84,6 +84,10 @@ struct RestartCandidate<'a> {
     broken: bool,
     /// Does it run, but has been unfit for [`FAILING_AFTER`]?
     failing: bool,
+    /// Has it yet to join a cluster that serves? It holds nothing that a bad template could harm.
+    is_new: bool,
+    /// Is it lost, or down and to be replaced? Its state then says nothing about its template.
+    is_given_up: bool,
     /// Is it ahead of the members that wait for a maintenance window?
     is_early: bool,
 }
@@ -147,10 +151,11 @@ pub fn plan_restart(
     let cut_off = super::unreachable_members::next(cluster, observed, leaf);
     let cut_off = candidates.iter().find(|it| Some(it.number) == cut_off && it.pod_differs);
     let Some(next) = cut_off.or_else(|| next_candidate(cluster, observed, gate, &candidates, now)) else { return roll };
-    let broken = next.broken && !spoiled_others(&candidates, next);
+    let broken = next.broken && (next.is_new || !spoiled_others(&candidates, next));
     let (names, members) = (&cluster.names, &cluster.members);
     let is_known_bad = gate.failed.contains(&next.number) || cut_off.is_some();
-    let is_out = next.failing && !serves(next.member) && !failed_before(cluster, observed, &candidates, next);
+    let is_out =
+        next.failing && !serves(next.member) && (next.is_new || !failed_before(cluster, observed, &candidates, next));
     let failed = is_known_bad || is_out;
     let unfit = || match (is_known_bad, is_out) {
         (true, _) => others_unready(names, members, observed, next.number),
@@ -205,11 +210,13 @@ fn restart_candidate<'a>(
     let lacks_source = |noted: &Option<String>| source.is_some() && *noted != source;
     let podless = member.podless_since.is_some_and(|since| elapsed(since, now) >= PODLESS);
     // A blank member is not meant to be ready, unless there is a cluster to join.
-    let should_serve = member.health().is_none_or(|it| it.cluster_id.is_some()) || observed.quorum_member().is_some();
+    let should_serve = member.health().is_none() || observed.health().any(|(_, it)| it.cluster_id.is_some());
     let is_reachable = member.pod.as_ref().is_some_and(|pod| pod.node_unreachable_since.is_none());
     let may_return = is_reachable && !observed.is_given_up(number);
     RestartCandidate {
         number,
+        is_new: observed.quorum_member().is_some() && !observed.has_joined(&cluster.names.pod(number)),
+        is_given_up: observed.is_given_up(number),
         failing: should_serve && may_return && member.unfit_since.is_some_and(|it| elapsed(it, now) >= FAILING_AFTER),
         member,
         placement: cluster.places.next(number).to_string(),
@@ -258,14 +265,23 @@ fn next_candidate<'a>(
         Some(pod) => candidate.pod_differs && !pod.going,
         None => candidate.set_differs && candidate.broken && candidate.member.stateful_set.is_some(),
     };
-    candidates.iter().filter(due).min_by_key(|t| {
+    candidates.iter().filter(due).filter(|it| !observed.lost.contains_key(&it.number)).min_by_key(|t| {
         let leads = leader.as_deref() == Some(&cluster.names.pod(t.number));
         // A member whose StatefulSet has the new template keeps its turn, or two could get it at once.
         let is_untouched = t.set_differs && cluster.rollout.canary.is_some();
         // Of several that fail, the newest pod is the likeliest cause.
         let failing = Reverse(t.failing.then(|| t.member.pod.as_ref().and_then(|pod| pod.created)));
         let has_memory = harmful_change::symptom(t.member, now).is_none();
-        (!t.broken, !gate.failed.contains(&t.number), is_untouched, failing, has_memory, leads, t.number)
+        (
+            !t.broken,
+            !(t.broken && t.is_new),
+            !gate.failed.contains(&t.number),
+            is_untouched,
+            failing,
+            has_memory,
+            leads,
+            t.number,
+        )
     })
 }
 
@@ -279,14 +295,16 @@ fn spoiled_others(candidates: &[RestartCandidate<'_>], member: &RestartCandidate
     let nobody_is_up = nobody_is_up(candidates);
     let have_it =
         candidates.iter().filter(|t| t.number != member.number && !t.pod_differs && t.is_early == member.is_early);
-    have_it.filter_map(|t| Some((t, t.member.pod.as_ref()?))).any(|(candidate, pod)| match nobody_is_up {
-        true => pod.template_fails(),
-        false => candidate.member.health().is_none(),
+    have_it.filter(|t| !t.is_given_up).filter_map(|t| Some((t, t.member.pod.as_ref()?))).any(|(candidate, pod)| {
+        match nobody_is_up {
+            true => pod.template_fails(),
+            false => candidate.member.health().is_none(),
+        }
     })
 }
 
 /// Has another member got the template that `member` would get, and does not serve with it? Without a quorum none
-/// serves, so only one that was restarted after `member` counts then.
+/// serves, so only one that was restarted after `member` counts then, and not if it may only be waiting for `member`.
 fn failed_before(
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,
@@ -295,11 +313,14 @@ fn failed_before(
 ) -> bool {
     let created = |it: &RestartCandidate<'_>| it.member.pod.as_ref().map(|pod| pod.created);
     let is_later = |it: &RestartCandidate<'_>| created(it).is_none() || created(it) > created(member);
+    let never_served = member.member.health().is_some_and(|health| !health.ready);
+    let may_wait = |it: &RestartCandidate<'_>| never_served && it.member.health().is_some();
     let mut have_it = candidates.iter().filter(|it| it.number != member.number && !it.set_differs && !it.pod_differs);
     have_it.any(|it| {
         !serves(it.member)
+            && !it.is_given_up
             && !awaits_start(&cluster.names, observed, it.number)
-            && (observed.quorum_member().is_some() || is_later(it))
+            && (observed.quorum_member().is_some() || (is_later(it) && !may_wait(it)))
     })
 }
 

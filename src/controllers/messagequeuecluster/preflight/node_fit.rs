@@ -10,7 +10,7 @@ use kube::{Api, ResourceExt, api::ListParams};
 
 use super::{
     Failure,
-    pod_usage::{Amount, Side, amount, has_ended, total},
+    pod_usage::{Amount, Side, amount, has_ended, pending_resize, total},
 };
 use crate::{
     cluster_view::observe::{lost_volumes, tolerates},
@@ -31,7 +31,10 @@ pub async fn check(ctx: &Context, next: &Pod, present: Option<&Pod>, volume: Opt
     let Some(spec) = next.spec.as_ref().filter(|spec| spec.node_name.is_none()) else { return Ok(()) };
     if let Some((present, name)) = present.and_then(|pod| Some((pod, pod.spec.as_ref()?.node_name.as_ref()?))) {
         let grows = RESOURCES.iter().any(|it| total(next, Side::Requests, it) > total(present, Side::Requests, it));
-        if !grows && nodes::get(ctx, name).await.is_none_or(|node| excluded(spec, &node).is_none()) {
+        if !grows
+            && pending_resize(present).is_none()
+            && nodes::get(ctx, name).await.is_none_or(|node| excluded(spec, &node).is_none())
+        {
             return Ok(());
         }
     }

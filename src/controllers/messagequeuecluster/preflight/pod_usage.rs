@@ -35,7 +35,13 @@ pub fn total(pod: &Pod, side: Side, resource: &str) -> Amount {
             Side::Limits => limit,
         }
     };
-    let of = |container: &Container| given(container.resources.as_ref()).unwrap_or(0);
+    // During a resize the larger amount counts, unless the node can never provide it.
+    let of = |container: &Container| {
+        let mut statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+        let actual = statuses.find(|it| it.name == container.name).and_then(|it| given(it.resources.as_ref()));
+        let is_void = actual.is_some() && pending_resize(pod) == Some("Infeasible");
+        given(container.resources.as_ref()).filter(|_| !is_void).max(actual).unwrap_or(0)
+    };
     // An init container runs beside the sidecars that come before it.
     let (mut sidecars, mut peak): (Amount, Amount) = (0, 0);
     for container in spec.init_containers.iter().flatten() {
@@ -48,6 +54,12 @@ pub fn total(pod: &Pod, side: Side, resource: &str) -> Amount {
     let containers = peak.max(spec.containers.iter().map(of).fold(sidecars, Amount::saturating_add));
     let overhead = amount_in(spec.overhead.as_ref(), resource).unwrap_or(0);
     given(spec.resources.as_ref()).unwrap_or(containers).saturating_add(overhead)
+}
+
+/// Why the pod's node has not provided the resources of its spec.
+pub fn pending_resize(pod: &Pod) -> Option<&str> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    conditions.find(|it| it.type_ == "PodResizePending")?.reason.as_deref()
 }
 
 /// A pod that has ended uses nothing.
