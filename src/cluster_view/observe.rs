@@ -193,6 +193,8 @@ pub struct StatefulSetFacts {
     pub claim_class: Option<String>,
     /// The annotations in the volume claim template.
     pub claim_annotations: BTreeMap<String, String>,
+    /// Its owner references; null if it has none.
+    pub claim_owners: serde_json::Value,
     /// The recorded cluster id, and the lowest epoch that the member's disk may have.
     pub min_epoch: Option<(String, u64)>,
 }
@@ -664,6 +666,7 @@ fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts
             .and_then(|r| r.requests.as_ref()?.get("storage"))
             .map(|q| q.0.clone()),
         claim_class: claim.and_then(|c| c.spec.as_ref()?.storage_class_name.clone()),
+        claim_owners: serde_json::json!(claim.and_then(|c| c.metadata.owner_references.as_ref())),
         claim_annotations: claim.and_then(|c| c.metadata.annotations.clone()).unwrap_or_default(),
         min_epoch: set.annotations().get(MIN_EPOCH_ANNOTATION).and_then(|it| {
             let (cluster_id, epoch) = it.rsplit_once('/')?;

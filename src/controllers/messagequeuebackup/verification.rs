@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{
     Api, Resource, ResourceExt,
     api::{DeleteParams, PostParams, Preconditions},
@@ -18,7 +17,7 @@ use super::{status::completed, verification_queue};
 use crate::{
     api::v1alpha1::{
         BACKUP_UID_LABEL, BackedUpCluster, BackupTotals, ConditionType, LeftOut, MessageQueueBackup,
-        MessageQueueBackupStatus, MessageQueueCluster, Names, Reason, StoreCredentials, VERIFICATION_LABEL,
+        MessageQueueBackupStatus, MessageQueueCluster, Reason, StoreCredentials, VERIFICATION_LABEL,
         VerificationResult, VerificationStatus,
     },
     formats::quantity::quantity_bytes,
@@ -65,16 +64,12 @@ pub async fn advance(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp)
     let clusters = Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
     let read = async |name: &str| clusters.get_opt(name).await.doing(|| format!("cannot read cluster {name}"));
     let (original, found) = (read(&backup.spec.cluster.name).await?, read(&name).await?);
-    let is_name_free = found.is_none();
     // A cluster that has the expected name but was not made for this verification is neither used nor deleted.
     let found = found.filter(|cluster| is_of(backup, cluster));
     if [&original, &found].into_iter().flatten().any(|cluster| !ctx.manages(cluster)) {
         return Ok(Action::await_change());
     }
     let step = unless_hindered(ctx, backup, step(backup, found.as_ref(), now), now).await?;
-    if is_name_free && matches!(step, VerificationStep::Nothing | VerificationStep::Queue(_)) {
-        delete_claim(ctx, backup).await?;
-    }
     match step {
         VerificationStep::Nothing => return Ok(Action::await_change()),
         VerificationStep::Queue(status) => {
@@ -149,24 +144,11 @@ async fn unless_hindered(
     })
 }
 
-async fn delete<K: Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned>(
-    api: &Api<K>,
-    object: &K,
-) -> Result<(), Error> {
-    let (name, this) = (object.name_any(), Preconditions { uid: object.uid(), resource_version: None });
-    match api.delete(&name, &DeleteParams::background().preconditions(this)).await {
+async fn delete(clusters: &Api<MessageQueueCluster>, cluster: &MessageQueueCluster) -> Result<(), Error> {
+    let (name, this) = (cluster.name_any(), Preconditions { uid: cluster.uid(), resource_version: None });
+    match clusters.delete(&name, &DeleteParams::background().preconditions(this)).await {
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
-        other => other.map(drop).doing(|| format!("cannot delete {name} after the verification")),
-    }
-}
-
-/// Deletes the claim of a cluster that was deleted before it had become the claim's owner.
-async fn delete_claim(ctx: &Context, backup: &MessageQueueBackup) -> Result<(), Error> {
-    let names = Names { cluster: backup.verification_cluster(), namespace: backup.namespace().unwrap_or_default() };
-    let (api, name) = (Api::<PersistentVolumeClaim>::namespaced(ctx.client.clone(), &names.namespace), names.volume(0));
-    match api.get_opt(&name).await.doing(|| format!("cannot read claim {name}"))? {
-        Some(claim) if claim.metadata.deletion_timestamp.is_none() => delete(&api, &claim).await,
-        _ => Ok(()),
+        other => other.map(drop).doing(|| format!("cannot delete cluster {name}")),
     }
 }
 

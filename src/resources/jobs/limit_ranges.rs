@@ -1,7 +1,8 @@
-//! Raises a Job's requests to the least that the namespace's LimitRanges admit.
+//! Fits a Job's requests and limits to the namespace's LimitRanges.
 //!
 //! A Job has the limits of a member, but asks for less, so that it fits on full nodes. `min` and
-//! `maxLimitRequestRatio` may forbid that.
+//! `maxLimitRequestRatio` may forbid that. And its limits are those of the spec, which members may not have because `max`
+//! forbids them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,10 @@ pub async fn fit(ctx: &Context, namespace: &str, job: &mut Value) -> Result<(), 
     let pod = &mut job["spec"]["template"]["spec"];
     // The containers run one after the other, so a limit for the pod is one for each of them.
     for field in ["initContainers", "containers"] {
-        list(pod, field).for_each(|container| raise(container, &of_pods));
+        list(pod, field).for_each(|container| {
+            lower(container, &of_pods);
+            raise(container, &of_pods);
+        });
     }
     let claims = list(pod, "volumes").filter_map(|volume| volume.pointer_mut("/ephemeral/volumeClaimTemplate/spec"));
     claims.for_each(|claim| raise(claim, &of_claims));
@@ -37,6 +41,17 @@ pub async fn fit(ctx: &Context, namespace: &str, job: &mut Value) -> Result<(), 
 
 fn list<'a>(parent: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut Value> {
     parent.get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+fn lower(container: &mut Value, items: &[LimitRangeItem]) {
+    for (name, max) in items.iter().flat_map(|item| item.max.iter().flatten()) {
+        for side in ["limits", "requests"] {
+            let own = container.get("resources").and_then(|it| quantity(it[side][name].as_str()?));
+            if own.zip(quantity(&max.0)).is_some_and(|(own, max)| own > max) {
+                container["resources"][side][name] = json!(max);
+            }
+        }
+    }
 }
 
 /// Raises the `resources` of a container or a claim.

@@ -52,20 +52,15 @@ async fn of_two_verifications_that_have_begun_the_later_one_makes_way() {
 }
 
 #[tokio::test]
-async fn a_verification_gives_its_volume_to_a_replacement_and_names_the_quota() {
+async fn a_verification_makes_way_for_a_replacement_and_names_the_quota() {
     let world = world().await;
     completed(&world, "first");
     assert_eq!(verifying(&world, &["first"]).await, ["first"]);
-    // The StatefulSet has made the claim, and the operator has not given it an owner yet.
-    let name = format!("data-{}-0-0", backup(&world, "first").verification_cluster());
-    world.api.put(&format!("{VOLUMES}{name}"), json!({ "metadata": { "name": name, "namespace": "shop" } }));
-
     crate::restart_requests::ask(&world, RequestKind::ReplaceMember, "demo-1-0");
     for _ in 0..4 {
         world.pass().await.expect("a pass");
     }
     assert!(verifying(&world, &["first"]).await.is_empty());
-    assert_eq!(world.api.get(&format!("{VOLUMES}{name}")), None);
 
     let set = world.api.get(&format!("{SETS}demo-3")).expect("the successor");
     world.api.put(

@@ -7,6 +7,7 @@ use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, NodeSelectorRequirement},
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde_json::{Value, json};
 
 use super::{
@@ -133,6 +134,13 @@ fn claim(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32) ->
     let annotations = set.map_or_else(no_prune_annotations, |set| set.claim_annotations.clone());
     if !annotations.is_empty() {
         metadata["annotations"] = json!(annotations);
+    }
+    // A verifying cluster may be deleted at any moment, so it owns its claim from the start.
+    let owner = cluster.owner.clone().filter(|_| cluster.proves_backup);
+    let owner = owner.map(|owner| OwnerReference { controller: None, block_owner_deletion: None, ..owner });
+    let owners = set.map_or_else(|| json!(owner.map(|owner| [owner])), |set| set.claim_owners.clone());
+    if !owners.is_null() {
+        metadata["ownerReferences"] = owners;
     }
     json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec })
 }
