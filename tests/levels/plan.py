@@ -104,6 +104,7 @@ def everything() -> Iterator[Stage]:
         yield Stage(SPECIAL_DRILLS.get(fault, f"make drill FAULT={fault}"))
     yield from simulator()
     yield Stage("make sim-operator SEEDS=2000")
+    yield Stage("make sim-operator SEEDS=200 SEED=1000000")
     yield from map(Stage, ["make compat-rabbitmq", "make docs", "make test-csi", "tests/cluster/selftest", "make macos", "make test-release"])
     yield Stage("make soak MINUTES=3")
 

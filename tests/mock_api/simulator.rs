@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `steps` | what people, the platform and failures can do |
 //! | `seeds`, `spec_values` | the steps of a seed |
+//! | `backups` | the steps, seeds and passes that concern backups |
 //! | `model` | Kubernetes and the brokers |
 //! | `operator` | the real controllers, and the faults of their calls |
 //! | `run` | alternates between operator and model |
@@ -12,6 +13,7 @@
 //! | `search` | runs seeds, and shortens the steps of one that fails |
 //! | `regressions` | fixed steps that once failed |
 
+mod backups;
 mod invariants;
 mod model;
 mod operator;

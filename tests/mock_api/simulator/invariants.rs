@@ -17,6 +17,7 @@ use serde_json::Value;
 use super::model::Model;
 use crate::{CLUSTER, fake_admission::items};
 
+mod backups;
 mod conditions;
 mod convergence;
 mod new_cluster;
@@ -24,6 +25,7 @@ mod repairs;
 mod spec_in_effect;
 mod writes;
 
+pub use backups::{after_backup_passes, open_work};
 pub use new_cluster::compare_with_new_cluster;
 pub use writes::Write;
 
@@ -110,7 +112,7 @@ pub fn at_rest(model: &mut Model, writes: &[String]) {
     if !is_managed(model) {
         return;
     }
-    let checked = repairs::check(model).and_then(|()| conditions::check(model));
+    let checked = backups::at_rest(model).and_then(|()| repairs::check(model)).and_then(|()| conditions::check(model));
     let checked = checked.and_then(|()| convergence::check(model, writes));
     model.verdicts.record(checked);
     if is_reported_ready(model) && !is_set(model, "paused") && conditions::serves(model) {

@@ -17,14 +17,17 @@ use super::{invariants::Verdicts, steps::Position};
 use crate::{CLUSTER, FakeApi, FakeBrokers, PODS, SETS, VOLUMES, World};
 
 mod admin_api;
+pub mod backups;
 mod brokers;
 mod git;
 mod harm;
+mod jobs;
 mod kubelet;
 mod nodes;
 mod policies;
 mod scheduler;
 mod secrets;
+mod snapshots;
 mod stateful_sets;
 mod storage;
 
@@ -44,6 +47,7 @@ pub struct Model {
     pub is_slow: bool,
     pub pods: BTreeMap<String, PodState>,
     pub brokers: Brokers,
+    pub backups: backups::Backups,
     pub verdicts: Verdicts,
     /// When each member's volume was lost for good.
     pub lost_volumes: BTreeMap<String, i64>,
@@ -71,6 +75,7 @@ pub struct Faults {
     /// The bytes on each member's volume.
     pub disk_usage: BTreeMap<String, u64>,
     pub has_lost_volumes: bool,
+    pub storage: BTreeSet<backups::StorageFault>,
 }
 
 impl Model {
@@ -84,6 +89,7 @@ impl Model {
             is_slow: false,
             pods: BTreeMap::new(),
             brokers: Brokers::default(),
+            backups: Default::default(),
             verdicts: Verdicts::default(),
             lost_volumes: BTreeMap::new(),
         };
@@ -113,6 +119,7 @@ impl Model {
         }
         self.report_pods();
         self.share_health();
+        self.run_backups();
         before.0 != self.api.version() || before.1 != self.pods || before.2 != self.brokers
     }
 

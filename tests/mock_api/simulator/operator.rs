@@ -144,13 +144,13 @@ macro_rules! calls {
                     if is_modelled(&to.member) {
                         return self.model().$own(&to.member, $($own_argument),*);
                     }
-                    let fakes = self.model().fakes.clone();
+                    let fakes = self.model().fakes_for(&to.member);
                     BrokerAdmin::$own(&*fakes, to, $($own_argument),*).await
                 })
                 .boxed()
             })*
             $(fn $call<'a>(&'a self, to: &'a Endpoint, $($argument: $type),*) -> Call<'a, $response> {
-                let fakes = self.model().fakes.clone();
+                let fakes = self.model().fakes_for(&to.member);
                 let respond = async move { BrokerAdmin::$call(&*fakes, to, $($argument),*).await };
                 self.call(stringify!($call), &to.member, respond).boxed()
             })*
@@ -231,6 +231,7 @@ impl Operator {
             }
             _ => {
                 self.stop_controller();
+                super::backups::pass(&self.shared, world).await;
                 let name = json!({ "metadata": { "name": "demo", "namespace": "shop" }, "spec": {} });
                 let cluster = Arc::new(serde_json::from_value(name).expect("a cluster"));
                 Box::pin(reconcile(cluster, world.ctx.clone())).await.is_ok()

@@ -130,8 +130,8 @@ impl Simulation {
                 let (model, has_written) = (self.shared.model(), !self.shared.calls().writes.is_empty());
                 // zones.md: a new member that finds no node keeps trying other zones.
                 let tries_zones = late_changes > 1 && idle > 1 && model.pods.values().any(|it| it.node.is_none());
-                tries_zones
-                    || (!model.has_faults() && invariants::is_reported_ready(&model) && !has_moved && !has_written)
+                let has_work = model.has_faults() || invariants::open_work(&model).is_some();
+                tries_zones || (!has_work && invariants::is_reported_ready(&model) && !has_moved && !has_written)
             };
             // An archive's newest point changes the status all the time.
             let is_quiet = change == Change::Nothing || (change == Change::Status && idle > IDLE.len());

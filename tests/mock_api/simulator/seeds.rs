@@ -119,6 +119,9 @@ fn fault(random: &mut StdRng, theme: Theme) -> Step {
 }
 
 pub fn steps(seed: u64) -> Vec<Step> {
+    if seed >= super::backups::seeds::FIRST {
+        return super::backups::seeds::steps(seed);
+    }
     let random = &mut StdRng::seed_from_u64(seed);
     let theme = pick(random, &THEMES);
     let beginnings = BEGINNINGS.into_iter().filter(|(percent, _)| random.random_ratio(*percent, 100));

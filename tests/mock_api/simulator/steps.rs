@@ -3,7 +3,10 @@
 
 use holdfast::api::v1alpha1::RequestKind;
 
-use super::model::{Model, SecretFault};
+use super::{
+    backups::BackupStep,
+    model::{Model, SecretFault},
+};
 
 /// A member, by its position among the present ones. Positions wrap around.
 pub type Position = usize;
@@ -29,6 +32,7 @@ pub enum Step {
     /// `kubectl rollout restart`.
     RolloutRestart(Position),
     DeletePod(Position),
+    Backups(BackupStep),
 
     // The platform. Each fault lasts until `EndFaults`.
     Cordon(Position),
@@ -92,6 +96,7 @@ impl Model {
             CancelRequests => self.cancel_requests(),
             RolloutRestart(at) => self.with_member(at, Self::rollout_restart),
             DeletePod(at) => self.with_member(at, Self::delete_pod),
+            Backups(step) => self.take_backup_step(step),
             Cordon(at) => self.with_node(at, Self::cordon),
             Drain(at) => self.with_node(at, Self::drain),
             StopNode(at) => self.with_node(at, Self::stop_node),

@@ -43,7 +43,7 @@ impl Model {
         }
     }
 
-    fn create(&self, collection: &str, object: Value) -> Result<Value, String> {
+    pub(super) fn create(&self, collection: &str, object: Value) -> Result<Value, String> {
         match self.api.handle(&Method::POST, collection.trim_end_matches('/'), "", object) {
             (201, object) => Ok(object),
             (_, status) => Err(text(&status["message"]).to_owned()),
