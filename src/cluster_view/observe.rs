@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
-        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Taint, Toleration},
+        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, PodSpec, Secret, Taint, Toleration},
         storage::v1::StorageClass,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -20,6 +20,8 @@ use k8s_openapi::{
 use kube::{Api, Resource, ResourceExt, api::ListParams};
 
 use super::{
+    disk_limit_during_growth,
+    disruption::Disruption,
     live_settings::{REVISION_ANNOTATION, TemplateRecord},
     pod_resize::ResizeFacts,
     rollout_check_and_rollback, storage_class_change,
@@ -53,7 +55,7 @@ pub mod client_tls;
 mod container_failures;
 mod default_user_credentials;
 mod demoted_primary_volumes;
-mod lost_volumes;
+pub mod lost_volumes;
 mod member_removal;
 mod missing_references;
 mod name_conflicts;
@@ -78,6 +80,8 @@ pub struct ObservedCluster {
     pub members: BTreeMap<u32, MemberFacts>,
     pub secrets: SecretFacts,
     pub client_tls: client_tls::ClientTlsFacts,
+    /// A TLS Secret for connections to other systems that brokers cannot load.
+    pub outgoing_tls_problem: Option<Blocker>,
     /// The Services that the operator has made because some spec asked for them.
     pub optional_services: Vec<String>,
     /// Why the storage class cannot provide volumes; None if it can.
@@ -120,6 +124,8 @@ pub struct ObservedCluster {
     pub lost: BTreeMap<u32, String>,
     /// The file of `spec.definitions`, or why there is none.
     pub definitions: Option<Result<DefinitionsFile, MissingDefinitions>>,
+    /// The steps that have failed their preflight in this pass.
+    pub refused: BTreeMap<Disruption, Blocker>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -133,6 +139,8 @@ pub struct MemberFacts {
     /// The broker's answer; None if there is no pod to ask.
     pub answer: Option<Result<Health, AdminError>>,
     pub silent_since: Option<Timestamp>,
+    /// Has the broker been silent for longer than a start or a busy moment takes?
+    pub silence_lasts: bool,
     pub endpoint: Option<Endpoint>,
     /// How many passes in a row the broker has answered.
     pub answers_in_row: u32,
@@ -150,6 +158,11 @@ pub struct MemberFacts {
     pub waits_in_vain: bool,
     /// Why Kubernetes does not create or start the pod.
     pub start_blocker: Option<String>,
+    /// Since when its running broker has not been ready, has had no quorum or has been behind, as far as this operator
+    /// process knows.
+    pub unfit_since: Option<Timestamp>,
+    /// The live limits in its ConfigMap. Read only while its volume is smaller than `storage.size`.
+    pub limits_before_growth: Option<holdfast_admin::LiveLimits>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -172,12 +185,16 @@ pub struct StatefulSetFacts {
     pub rollout_restart: restart_requests::RolloutRestart,
     /// Does the pod template name the group of the volume's files?
     pub has_fs_group: bool,
+    /// The Secrets that the pod template mounts.
+    pub secrets: BTreeSet<String>,
     /// The size in the volume claim template, which is immutable.
     pub claim_size: Option<String>,
     /// The storage class in the volume claim template.
     pub claim_class: Option<String>,
     /// The annotations in the volume claim template.
     pub claim_annotations: BTreeMap<String, String>,
+    /// Its owner references; null if it has none.
+    pub claim_owners: serde_json::Value,
     /// The recorded cluster id, and the lowest epoch that the member's disk may have.
     pub min_epoch: Option<(String, u64)>,
 }
@@ -207,6 +224,8 @@ pub struct PodFacts {
     pub ready: bool,
     /// The image of the broker's container.
     pub image: Option<String>,
+    /// The other containers that run as long as the broker.
+    pub sidecars: Vec<String>,
     /// Does the broker's container run?
     pub running: bool,
     /// Since when the broker's container has run.
@@ -308,6 +327,14 @@ impl MemberFacts {
         self.answer.as_ref()?.as_ref().ok()
     }
 
+    /// Why the running broker has not responded for long; None if it has.
+    pub fn lasting_silence(&self) -> Option<&str> {
+        match &self.answer {
+            Some(Err(AdminError::NoAnswer { why, .. })) if self.silence_lasts => Some(why),
+            _ => None,
+        }
+    }
+
     /// Does the member have a volume? The volume may tie the member to a zone.
     pub fn has_volume(&self) -> bool {
         self.volume.as_ref().is_some_and(|volume| volume.bound)
@@ -356,6 +383,20 @@ impl ObservedCluster {
         let common = epochs.filter(|epochs| epochs.len() == 1).and_then(|epochs| epochs.first().copied());
         let recorded = recorded.filter(|(of, _)| of == id).map(|(_, epoch)| epoch);
         recorded.chain(common).max().filter(|epoch| *epoch > 1).map(|epoch| ((*id).to_owned(), epoch))
+    }
+
+    /// The members that may have a quorum although no broker reports one: their pods are Ready, but they do not respond
+    /// to the operator. Empty if the operator knows whether there is a quorum.
+    pub fn unseen(&self) -> Vec<&MemberFacts> {
+        let is_ready = |member: &&MemberFacts| member.pod.as_ref().is_some_and(|pod| pod.ready && !pod.going);
+        let unseen: Vec<_> = self.members.values().filter(is_ready).filter(|it| it.health().is_none()).collect();
+        let may_serve = self.health().next().is_none() || unseen.len() * 2 > self.members.len();
+        if may_serve && self.quorum_member().is_none() { unseen } else { Vec::new() }
+    }
+
+    /// Does a broker list the member with this pod name as having joined?
+    pub fn has_joined(&self, name: &str) -> bool {
+        self.health().any(|(_, health)| health.members.iter().any(|known| known.id.is_some() && known.name == name))
     }
 
     /// A member that reports a quorum, preferably the leader of the metadata group.
@@ -461,6 +502,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.optional_services = name_conflicts::optional_services(ctx, mqc).await?;
     let rolled_back = rollout_check_and_rollback::rolled_back_to(mqc, &observed, &ctx.settings);
     observed.client_tls = client_tls::read(ctx, rolled_back.as_ref().unwrap_or(mqc), &observed.secrets).await?;
+    observed.outgoing_tls_problem = client_tls::outgoing_problem(ctx, mqc).await?;
     let some_wait = observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound));
     if some_wait || !storage_class_change::members_of_others(mqc, &observed).is_empty() {
         observed.storage_class_problem = storage_class_problem(ctx, mqc).await;
@@ -482,6 +524,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.authentication = authentication::observe(ctx, mqc, now).await?;
     observed.missing_for_links = missing_references::missing_for_links(ctx, mqc).await?;
     observed.archive_problems = archives::problems(ctx, mqc, &observed).await?;
+    disk_limit_during_growth::observe(ctx, mqc, &mut observed).await?;
     pod_start_blockers::record(ctx, mqc, &mut observed, now).await;
     Ok(observed)
 }
@@ -519,9 +562,7 @@ async fn children(ctx: &Context, mqc: &MessageQueueCluster) -> Result<ObservedCl
     let mut condemned = Vec::new();
     for volume in volumes {
         match observed.own_number(mqc, &volume, Names::volume) {
-            Some(number) if member_removal::is_being_deleted(&volume) => {
-                condemned.push((number, volume_facts(&volume)))
-            }
+            Some(number) if member_removal::is_being_deleted(&volume) => condemned.push(number),
             Some(number) if member_removal::is_kept(&volume) => {
                 observed.leaving.kept_volumes.insert(number);
             }
@@ -600,6 +641,7 @@ async fn read_nodes(ctx: &Context, pods: &[Pod]) -> BTreeMap<String, Arc<NodeFac
 
 fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts {
     let claim = set.spec.as_ref().and_then(|s| s.volume_claim_templates.as_ref()?.first());
+    let volumes = set.spec.as_ref().and_then(|s| s.template.spec.as_ref()?.volumes.as_ref());
     let tried = set.annotations().get(TRIED_ZONES_ANNOTATION);
     StatefulSetFacts {
         uid: set.uid().unwrap_or_default(),
@@ -618,11 +660,13 @@ fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts
             .as_ref()
             .and_then(|s| s.template.spec.as_ref()?.security_context.as_ref()?.fs_group)
             .is_some(),
+        secrets: volumes.into_iter().flatten().filter_map(|it| it.secret.as_ref()?.secret_name.clone()).collect(),
         claim_size: claim
             .and_then(|c| c.spec.as_ref()?.resources.as_ref())
             .and_then(|r| r.requests.as_ref()?.get("storage"))
             .map(|q| q.0.clone()),
         claim_class: claim.and_then(|c| c.spec.as_ref()?.storage_class_name.clone()),
+        claim_owners: serde_json::json!(claim.and_then(|c| c.metadata.owner_references.as_ref())),
         claim_annotations: claim.and_then(|c| c.metadata.annotations.clone()).unwrap_or_default(),
         min_epoch: set.annotations().get(MIN_EPOCH_ANNOTATION).and_then(|it| {
             let (cluster_id, epoch) = it.rsplit_once('/')?;
@@ -708,6 +752,7 @@ fn pod_facts(pod: &Pod, nodes: &BTreeMap<String, Arc<NodeFacts>>, topology_key: 
         created: pod.creation_timestamp().map(|at| at.0),
         ready: condition("Ready").is_some_and(|c| c.status == "True"),
         image: spec.and_then(|s| s.containers.iter().find(|c| c.name == BROKER_CONTAINER)?.image.clone()),
+        sidecars: spec.map(sidecars).unwrap_or_default(),
         running: container.is_some_and(|s| s.running.is_some()),
         started: container.and_then(|s| s.running.as_ref()?.started_at.as_ref()).map(|at| at.0),
         serving: pod.labels().get(SERVING_LABEL).is_some_and(|v| v == "true"),
@@ -722,6 +767,11 @@ fn pod_facts(pod: &Pod, nodes: &BTreeMap<String, Arc<NodeFacts>>, topology_key: 
     }
 }
 
+fn sidecars(pod: &PodSpec) -> Vec<String> {
+    let native = pod.init_containers.iter().flatten().filter(|it| it.restart_policy.as_deref() == Some("Always"));
+    native.chain(&pod.containers).map(|it| it.name.clone()).filter(|name| name != BROKER_CONTAINER).collect()
+}
+
 /// Is the node cordoned, or does a NoExecute taint evict this pod? A taint that the pod tolerates for ever does not
 /// count, because it only reserves the node.
 fn node_is_going(node: &NodeFacts, pod: &Pod) -> bool {
@@ -732,7 +782,7 @@ fn node_is_going(node: &NodeFacts, pod: &Pod) -> bool {
 
 /// Does the toleration match the taint, as Kubernetes decides it? Without an effect, it matches every effect. Without a
 /// key, it matches every taint.
-fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
+pub fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
     let given = |text: &Option<String>| text.as_deref().filter(|text| !text.is_empty()).map(str::to_owned);
     given(&toleration.effect).is_none_or(|effect| effect == taint.effect)
         && given(&toleration.key).is_none_or(|key| key == taint.key)

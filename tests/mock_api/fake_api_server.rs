@@ -18,7 +18,10 @@ use kube::{Client, client::Body};
 use serde_json::{Value, json};
 use tower::service_fn;
 
-use super::call_observer::{CallObserver, Moment};
+use super::{
+    call_observer::{CallObserver, Moment},
+    fake_admission::{Write, admit, quotas},
+};
 
 pub const NODES: [(&str, &str); 3] = [("n1", "zone-1"), ("n2", "zone-2"), ("n3", "zone-3")];
 
@@ -46,6 +49,8 @@ struct State {
     writes_left: Option<u32>,
     /// Was a write refused because none was left?
     has_ended: bool,
+    /// Is the present request a dry run?
+    is_dry_run: bool,
 }
 
 /// A change that is made just before a matching request.
@@ -205,8 +210,8 @@ impl FakeApi {
     }
 
     /// Shows all objects by their paths.
-    pub fn with_objects(&self, see: impl FnOnce(&BTreeMap<String, Value>)) {
-        see(&self.lock().objects);
+    pub fn with_objects<T>(&self, see: impl FnOnce(&BTreeMap<String, Value>) -> T) -> T {
+        see(&self.lock().objects)
     }
 
     pub fn below(&self, prefix: &str) -> Vec<String> {
@@ -275,11 +280,17 @@ impl FakeApi {
         if let Some(field) = state.undeclared_status_field.filter(is_set) {
             return failure(500, &format!(".status.{field}: field not declared in schema"));
         }
+        state.is_dry_run = is_dry_run;
+        let response = Self::carry_out(&mut state, method, path, query, body);
+        state.is_dry_run = false;
+        response
+    }
+
+    fn carry_out(state: &mut State, method: &Method, path: &str, query: &str, mut body: Value) -> (u16, Value) {
         match (method, path) {
-            _ if is_dry_run => (200, body),
             (&Method::GET, path) if is_collection(path) => state.list(path, query),
             (&Method::GET, path) => match state.objects.get(path) {
-                Some(object) => (200, object.clone()),
+                Some(object) => (200, state.shown(path, object)),
                 None => failure(404, "not found"),
             },
             (&Method::POST, path) if path.ends_with("/eviction") => {
@@ -290,7 +301,7 @@ impl FakeApi {
                 }
                 match state.objects.get(pod) {
                     Some(present) if present["metadata"]["uid"] == *wanted => {
-                        state.objects.remove(pod);
+                        state.delete(pod);
                         (201, json!({ "kind": "Status", "apiVersion": "v1", "status": "Success" }))
                     }
                     Some(_) => failure(409, "the UID differs"),
@@ -300,10 +311,15 @@ impl FakeApi {
             // Events are only recorded.
             (&Method::POST | &Method::PATCH, path) if path.contains("/events") => (201, body),
             (&Method::POST, path) => {
+                if let (None, Some(prefix)) = (body["metadata"].get("name"), body["metadata"]["generateName"].as_str())
+                {
+                    body["metadata"]["name"] = json!(format!("{prefix}g{}", state.version));
+                }
                 let at = format!("{path}/{}", body["metadata"]["name"].as_str().unwrap_or_default());
-                match state.objects.contains_key(&at) {
-                    true => failure(409, "already exists"),
-                    false => (201, state.store(&at, body)),
+                match admit(&state.objects, &Write { path: &at, subresource: None, old: None }, body) {
+                    Err(rejection) => failure(rejection.code, &rejection.message),
+                    Ok(_) if state.objects.contains_key(&at) => failure(409, "already exists"),
+                    Ok(object) => (201, state.store(&at, object)),
                 }
             }
             (&Method::DELETE, path) => match state.objects.get(path) {
@@ -322,7 +338,11 @@ impl FakeApi {
                 let path = path.trim_end_matches("/resize");
                 let Some(mut pod) = state.objects.get(path).cloned() else { return failure(404, "not found") };
                 merge(&mut pod["spec"]["containers"][0], &body["spec"]["containers"][0]);
-                (200, state.store(path, pod))
+                let write = Write { path, subresource: Some("resize"), old: state.objects.get(path) };
+                match admit(&state.objects, &write, pod) {
+                    Ok(pod) => (200, state.store(path, pod)),
+                    Err(rejection) => failure(rejection.code, &rejection.message),
+                }
             }
             (&Method::PATCH, path) => state.patch(path, body),
             _ => failure(405, "this fake does not do that"),
@@ -401,6 +421,9 @@ pub fn pod(name: &str, set: &Value) -> Value {
 
 impl State {
     fn store(&mut self, path: &str, mut object: Value) -> Value {
+        if self.is_dry_run {
+            return object;
+        }
         self.version += 1;
         let meta = &mut object["metadata"];
         if meta["uid"].is_null() {
@@ -415,25 +438,44 @@ impl State {
         object
     }
 
+    fn erase(&mut self, path: &str) {
+        if !self.is_dry_run {
+            self.objects.remove(path);
+        }
+    }
+
+    /// The object as a client reads it.
+    fn shown(&self, path: &str, object: &Value) -> Value {
+        match path.strip_prefix("/api/v1/namespaces/").and_then(|it| it.split_once("/resourcequotas")) {
+            Some((namespace, _)) => quotas::with_status(&self.objects, namespace, object),
+            None => object.clone(),
+        }
+    }
+
     /// Does the disruption budget allow the eviction? As with the policy `AlwaysAllow`, a pod that is not Ready may
     /// always go.
     fn budget_allows(&self, pod: &str) -> bool {
-        let is_ready = |object: &Value| object["status"]["conditions"][0]["status"] == json!("True");
+        let is_ready = |pod: &Value| {
+            pod["status"]["conditions"][0]["status"] == "True" && pod["metadata"]["deletionTimestamp"].is_null()
+        };
         let budget = self.objects.get("/apis/policy/v1/namespaces/shop/poddisruptionbudgets/demo");
         let min = budget.and_then(|budget| budget["spec"]["minAvailable"].as_u64()).unwrap_or(0);
-        let pods = self.objects.iter().filter(|(path, _)| path.starts_with("/api/v1/namespaces/shop/pods/"));
+        let pods = self.objects.iter().filter(|(path, _)| path.starts_with("/api/v1/namespaces/shop/pods/demo-"));
         let ready = pods.filter(|(_, pod)| is_ready(pod)).count() as u64;
         !self.objects.get(pod).is_some_and(is_ready) || ready > min
     }
 
     fn delete(&mut self, path: &str) -> (u16, Value) {
         match self.objects.get(path).cloned() {
+            Some(object) if has_finalizers(&object) && object["metadata"]["deletionTimestamp"].is_string() => {
+                (200, object)
+            }
             Some(mut object) if has_finalizers(&object) => {
                 object["metadata"]["deletionTimestamp"] = json!("2027-01-15T08:00:00Z");
                 (200, self.store(path, object))
             }
             Some(object) => {
-                self.objects.remove(path);
+                self.erase(path);
                 (200, object)
             }
             None => failure(404, "not found"),
@@ -468,9 +510,14 @@ impl State {
             return failure(422, "spec: Forbidden: updates to a StatefulSet's volumeClaimTemplates are forbidden");
         }
         if !object["metadata"]["deletionTimestamp"].is_null() && !has_finalizers(&object) {
-            self.objects.remove(path);
+            self.erase(path);
             return (200, object);
         }
+        let write = Write { path, subresource: None, old: self.objects.get(path) };
+        let object = match admit(&self.objects, &write, object) {
+            Ok(object) => object,
+            Err(rejection) => return failure(rejection.code, &rejection.message),
+        };
         match object == before {
             true => (200, object),
             false => (200, self.store(path, object)),
@@ -494,7 +541,7 @@ impl State {
             former.map(|former| withdrawn(&former.parse().expect("JSON"), &body)).unwrap_or_else(|| json!({}));
         merge(&mut patch, &body);
         let (status, object) = self.patch(path, patch);
-        if status == 200 {
+        if status == 200 && !self.is_dry_run {
             let mut owned = body;
             // These fields identify the object and have no owner.
             for key in ["resourceVersion", "uid"] {
@@ -513,11 +560,16 @@ impl State {
             .unwrap_or_default();
         let wanted: Vec<(&str, &str)> = selector.split(',').filter_map(|pair| pair.split_once('=')).collect();
         let about = query.split('&').find_map(|part| part.strip_prefix("fieldSelector=involvedObject.uid%3D"));
+        let node = query.split('&').find_map(|part| part.strip_prefix("fieldSelector=spec.nodeName%3D"));
+        if let Some(node) = node.and_then(|selector| selector.split('%').next()).filter(|_| path == "/api/v1/pods") {
+            let pods = Vec::from_iter(self.objects.values().filter(|object| object["spec"]["nodeName"] == node));
+            return (200, json!({ "kind": "List", "apiVersion": "v1", "metadata": {}, "items": pods }));
+        }
         let prefix = format!("{path}/");
         let fits = |object: &&Value| {
             wanted.iter().all(|(key, value)| object["metadata"]["labels"][*key].as_str() == Some(*value))
         };
-        let items: Vec<&Value> = self
+        let items: Vec<Value> = self
             .objects
             .range(prefix.clone()..)
             .take_while(|(at, _)| at.starts_with(&prefix))
@@ -525,8 +577,11 @@ impl State {
             .map(|(_, object)| object)
             .filter(fits)
             .filter(|object| about.is_none_or(|uid| object["involvedObject"]["uid"] == uid))
+            .map(|object| self.shown(path, object))
             .collect();
-        (200, json!({ "kind": "List", "apiVersion": "v1", "metadata": { "resourceVersion": "1" }, "items": items }))
+        let mut list = json!({ "kind": "List", "apiVersion": "v1", "metadata": { "resourceVersion": "1" } });
+        list["items"] = Value::Array(items);
+        (200, list)
     }
 }
 
@@ -558,11 +613,16 @@ fn is_collection(path: &str) -> bool {
         "messagequeuerestores",
         "volumesnapshots",
         "volumesnapshotclasses",
+        "volumesnapshotcontents",
         "jobs",
         "events",
+        "resourcequotas",
+        "limitranges",
+        "serviceaccounts",
+        "poddisruptionbudgets",
     ]
     .iter()
-    .any(|plural| path.ends_with(&format!("/{plural}")))
+    .any(|plural| path.rsplit('/').next() == Some(plural))
 }
 
 pub fn failure(code: u16, message: &str) -> (u16, Value) {
@@ -570,6 +630,7 @@ pub fn failure(code: u16, message: &str) -> (u16, Value) {
         403 => "Forbidden",
         404 => "NotFound",
         409 => "Conflict",
+        422 => "Invalid",
         429 => "TooManyRequests",
         _ => "InternalError",
     };
@@ -603,7 +664,8 @@ fn withdrawn(former: &Value, now: &Value) -> Value {
     Value::Object(gone.collect())
 }
 
-fn merge(base: &mut Value, patch: &Value) {
+/// Applies a JSON merge patch.
+pub fn merge(base: &mut Value, patch: &Value) {
     match (base, patch) {
         (Value::Object(base), Value::Object(patch)) => {
             for (key, value) in patch {

@@ -104,6 +104,10 @@ vhosts users permissions topicpermissions queues exchanges bindings policies ope
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, create, patch, delete]
+# A Job asks for the least that the namespace's LimitRanges admit.
+- apiGroups: [""]
+  resources: [limitranges]
+  verbs: [list]
 # The operator deletes a member's objects when the member is removed. It also changes the owner of volumes that are to
 # be deleted with their cluster, and of objects that an earlier cluster has left. Some API servers, such as OpenShift's,
 # allow that only to those who may also delete the object.
@@ -122,9 +126,13 @@ vhosts users permissions topicpermissions queues exchanges bindings policies ope
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
+# The operator creates pods only in dry runs, to check that a member's next pod would be admitted.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, patch]
+  verbs: [get, list, watch, create, patch]
+- apiGroups: [""]
+  resources: [resourcequotas]
+  verbs: [list]
 - apiGroups: [""]
   resources: [pods/resize]
   verbs: [patch]

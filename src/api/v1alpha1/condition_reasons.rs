@@ -55,6 +55,8 @@ pub enum ConditionType {
     RecoverySkipped,
     /// A Service exposes a listener outside Kubernetes in a way that is probably not meant. Present only while true.
     ExposureWarning,
+    /// The operator acts on the annotations `kubectl.holdfast.dev/*`. The plugin looks for it, since older ones do not.
+    PluginAnnotations,
 }
 
 impl fmt::Display for ConditionType {
@@ -77,6 +79,8 @@ pub enum Reason {
     Healthy,
     /// The replicas are spread so that any one zone may be lost.
     EveryQueueSpansZones,
+    /// This version of the operator has the feature.
+    Supported,
 
     // States that end without a person's help.
     /// The CRD's default, before the operator has seen the object.
@@ -119,6 +123,10 @@ pub enum Reason {
     CanaryFailing,
     /// An update waits because of a failure that it has not caused.
     RolloutPaused,
+    /// A member's next pod could not start, so it keeps the one that it has; the message has the cause.
+    PreflightFailed,
+    /// A member lacks memory since it got a change, so no other member gets that change.
+    RolloutHalted,
     /// An update has failed, and the members keep the last good template until the desired one changes.
     RolledBack,
 
@@ -208,6 +216,10 @@ pub enum Reason {
     SlowerThanPeers,
     /// The CA's Secret is missing, unusable or replaced, while running brokers trust the former one.
     CertificatesInvalid,
+    /// Brokers cannot load the certificate or key in a Secret that the spec names.
+    CertificateUnusable,
+    /// The certificate of `listeners.clientTLS` has expired.
+    CertificateExpired,
     /// The file of `spec.definitions` is missing, or the cluster could not take all of it; the message says what.
     DefinitionsRefused,
     /// A member's node has been unreachable for longer than `health.replaceAfterSeconds`.
@@ -312,6 +324,8 @@ pub enum Reason {
     SnapshotTroubled,
     /// A snapshot could not be taken; the message names the cause.
     SnapshotFailed,
+    /// Deleted snapshots stay in the storage, because their class has `deletionPolicy: Retain`.
+    SnapshotsRetained,
     /// The VolumeSnapshot CRDs are not installed.
     SnapshotsNotInstalled,
     /// No suitable VolumeSnapshotClass could be chosen; the message says why.

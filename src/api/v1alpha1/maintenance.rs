@@ -2,7 +2,6 @@
 //!
 //! Also defines the annotation that starts deferred changes without waiting for a window.
 
-use kube::ResourceExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +11,8 @@ use super::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reaso
 pub const START_MAINTENANCE_ANNOTATION: &str = "holdfast.dev/start-maintenance";
 /// On a StatefulSet: its member got a waiting change early, because it could not run. That begins no rolling restart.
 pub const EARLY_UPDATE_ANNOTATION: &str = "holdfast.dev/updated-early";
+/// On a cluster, with the value `true`: changes go on despite `PreflightFailed` and `RolloutHalted`.
+pub const SKIP_PREFLIGHT_ANNOTATION: &str = "holdfast.dev/skip-preflight";
 
 /// When planned restarts and moves of members may begin.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
@@ -50,8 +51,8 @@ impl MessageQueueCluster {
     }
 
     pub fn is_maintenance_started(&self) -> bool {
-        let given = self.annotations().get(START_MAINTENANCE_ANNOTATION);
-        given.is_some() && given == self.maintenance_ticket().as_ref()
+        let ticket = self.maintenance_ticket();
+        self.annotation_and_twin(START_MAINTENANCE_ANNOTATION).any(|(_, given)| Some(given) == ticket.as_ref())
     }
 }
 

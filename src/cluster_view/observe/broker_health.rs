@@ -20,6 +20,9 @@ use crate::{
     reconciler::{Context, Error, blocked_reason::Blocker},
 };
 
+/// A broker opens its admin port within this time.
+const LISTENS_WITHIN: Duration = Duration::from_secs(30);
+
 /// What the operator remembers of a cluster between passes. Without it, some decisions take a little longer.
 #[derive(Clone, Default)]
 pub struct ClusterHistory {
@@ -58,6 +61,7 @@ struct HealthHistory {
     in_row: u32,
     last: Option<Arc<Health>>,
     was_ready: bool,
+    unfit_since: Option<Timestamp>,
 }
 
 impl ClusterHistory {
@@ -93,6 +97,8 @@ impl ClusterHistory {
         let leaving = members.values().filter_map(|m| m.pod.as_ref()).filter(|pod| pod.going || pod.node_going);
         let leaving: BTreeSet<&str> = leaving.map(|pod| pod.uid.as_str()).collect();
         self.kept_leaders.retain(|uid, _| leaving.contains(uid.as_str()));
+        let behind = members.values().filter_map(MemberFacts::health).flat_map(|health| health.behind.keys());
+        let behind: BTreeSet<String> = behind.cloned().collect();
         let mut answers = BTreeMap::new();
         let mut podless = BTreeMap::new();
         for (number, member) in members {
@@ -123,12 +129,18 @@ impl ClusterHistory {
                     tracing::debug!(member = pod.name, %error, "a broker does not respond");
                     let since = *known.silent_since.get_or_insert(now);
                     known.in_row = 0;
-                    let short = now.duration_since(since).unsigned_abs() < timeout;
+                    let silence = now.duration_since(since).unsigned_abs();
+                    let short = silence < timeout;
+                    member.silence_lasts = !short && silence >= LISTENS_WITHIN;
                     member.recent = known.last.as_deref().cloned().filter(|_| short && pod.ready && !pod.going);
                 }
             }
             (member.silent_since, member.answers_in_row) = (known.silent_since, known.in_row);
             member.was_ready = known.was_ready;
+            let is_fit =
+                member.is_ready() && member.health().is_some_and(|it| it.quorum) && !behind.contains(&pod.name);
+            known.unfit_since = (!is_fit).then(|| known.unfit_since.unwrap_or(now));
+            member.unfit_since = known.unfit_since;
             answers.insert(pod.uid.clone(), known);
         }
         (self.answers, self.podless_since) = (answers, podless);

@@ -39,6 +39,7 @@ pub mod conditions;
 mod definitions_not_imported;
 mod ignored_fields;
 mod planned_downtime;
+mod plugin_annotations;
 mod rollout_progress;
 mod skipped_restore_warning;
 
@@ -115,7 +116,7 @@ pub async fn report(
 
 /// Did something change that people or programs wait for? The status is then written at once.
 fn is_urgent(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus) -> bool {
-    let differs = |type_| before.is(type_) != after.is(type_);
+    let differs = |type_| before.condition(type_).map(|it| &it.status) != after.condition(type_).map(|it| &it.status);
     before.cluster_id != after.cluster_id
         || before.founder != after.founder
         || before.replication != after.replication
@@ -171,6 +172,7 @@ pub fn next(
     let observed = &observed.with_recent_health();
     let mut status = mqc.status_or_default();
     let cluster = validation.cluster.as_ref();
+    let is_unseen = status.was_bootstrapped() && !observed.unseen().is_empty();
     status.observed_generation = mqc.metadata.generation;
     status.selector = Some(mqc.names().selector_string());
     if outcome.applied
@@ -198,6 +200,9 @@ pub fn next(
         let member = |n: &u32| {
             let mut member = member_status(cluster.names.pod(*n), observed.members.get(n), id, &former);
             member.zone = member.zone.or_else(|| cluster.places.present_zone(*n).map(str::to_owned));
+            // The kubelet asks the broker too.
+            let pod = observed.members.get(n).and_then(|it| it.pod.as_ref());
+            member.ready |= is_unseen && pod.is_some_and(|pod| pod.ready && !pod.going);
             if cluster.going == Some(*n) {
                 member.state = Some("leaving".into());
             }
@@ -226,7 +231,7 @@ pub fn next(
         true => canary_rollout::suspended(status.rollout.take()),
         false => plan.rollout.status.clone().or(status.rollout.take().filter(|_| is_rejected)),
     };
-    status.quorum = Some(quorum(observed));
+    status.quorum = (!is_unseen).then(|| quorum(observed));
     status.failovers = Some(failovers(observed, status.failovers.take().unwrap_or_default()));
     status.small_queue_wait = small_queue_wait(status.small_queue_wait.take(), observed, plan, outcome, now);
     status.decisions = decisions(&status.decisions, plan, outcome, done, now);
@@ -279,6 +284,7 @@ pub fn next(
     verdicts.extend(ignored_fields::condition(&mqc.spec));
     verdicts.extend(cluster.and_then(|cluster| paused_shovel_federation::paused(mqc, cluster, observed, outcome)));
     verdicts.extend(skipped_restore_warning::condition(mqc, &status));
+    verdicts.push(plugin_annotations::condition());
     status.conditions = merged(&status.conditions, verdicts, mqc.metadata.generation, now);
     status
 }
@@ -442,12 +448,16 @@ fn leaving(
         RemovalStep::Forget => return None,
     };
     let replacing = cluster.filter(|_| leave.replaced_because.is_some() && leave.step == RemovalStep::Note);
+    // The successor of a replacement that is interrupted may be in another zone.
+    let interrupts = before.as_ref().is_some_and(|it| it.successor.is_some());
     let new = || LeavingStatus {
         name: leave.name.clone(),
         since: now.to_string(),
         replaced_because: leave.replaced_because.clone(),
         // If there are too many members anyway, no new one comes.
-        successor: replacing.filter(|cluster| cluster.surplus == 0).map(|cluster| cluster.names.pod(cluster.spare)),
+        successor: replacing
+            .filter(|cluster| cluster.surplus == usize::from(interrupts))
+            .map(|cluster| cluster.names.pod(cluster.spare)),
         avoided_zones: replacing.map(|cluster| cluster.places.drained().to_vec()).unwrap_or_default(),
         ..LeavingStatus::default()
     };
@@ -571,7 +581,8 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
     }
     for request in after.requests.iter().filter(|it| before.request(it.kind, &it.value).is_none()) {
         if let Some(refusal) = &request.refusal {
-            let note = format!("{}={:?} is refused: {refusal}", request.kind.annotation(), request.value);
+            let (key, value) = request.origin();
+            let note = format!("{key}={value:?} is refused: {refusal}");
             events.push(event(EventType::Warning, &Reason::RequestRefused.to_string(), &note));
         }
     }

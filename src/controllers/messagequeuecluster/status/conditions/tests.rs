@@ -65,6 +65,7 @@ impl Scene {
                 write: Default::default(),
                 outdated: Default::default(),
                 live: Default::default(),
+                updating_member: None,
                 removal: None,
                 allows_eviction: true,
                 drain: vec![],
@@ -265,6 +266,7 @@ fn ready_gives_the_most_important_reason() {
             Scene::healthy().with(|s| {
                 s.silence(1);
                 s.silence(2);
+                s.pod(2).ready = false;
                 s.answer(0).quorum = false;
             }),
             (False, Reason::QuorumLost),
