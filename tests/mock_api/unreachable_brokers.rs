@@ -122,3 +122,22 @@ async fn a_cluster_that_only_the_operator_cannot_reach_is_unknown() {
         assert_eq!(evictions(&world), 0);
     }
 }
+
+#[tokio::test]
+async fn a_new_cluster_whose_members_never_reach_each_other_is_stalled() {
+    let world = World::new(json!({}));
+    while world.bootstraps() == 0 {
+        world.pass().await.expect("a pass");
+        world.start_pods();
+    }
+    for member in MEMBERS {
+        let health = world.brokers.get(member).expect("a broker");
+        world.brokers.set(member, Health { quorum: false, ready: false, ..health });
+        set_ready(&world, member, false);
+    }
+    for _ in 0..4 {
+        world.pass().await.expect("a pass");
+        world.seconds.fetch_add(300, Ordering::Relaxed);
+    }
+    assert!(world.message(ConditionType::Stalled).starts_with("no progress since"));
+}

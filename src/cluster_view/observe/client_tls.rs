@@ -75,10 +75,12 @@ impl ObservedCluster {
         tls.expired.is_some() && self.health().all(|(_, health)| health.served_certificate == tls.fingerprint)
     }
 
-    /// Why no running broker may restart: it might give up a valid certificate for an expired one.
-    pub fn certificate_blocks_restart(&self) -> Option<&'static str> {
-        (self.client_tls.expired.is_some() && !self.serves_expired_certificate())
-            .then_some("it would get an expired certificate")
+    /// Why the member's broker may not restart: it might give up a valid certificate for an expired one.
+    pub fn certificate_blocks_restart(&self, number: u32) -> Option<Blocker> {
+        let (tls, health) = (&self.client_tls, self.members.get(&number)?.health()?);
+        let expiry = tls.expiry().filter(|_| health.served_certificate != tls.fingerprint)?;
+        let message = format!("{} is not restarted, since {expiry}", health.name);
+        Some(Blocker { reason: Reason::CertificateExpired, message })
     }
 
     /// Would a member's next pod mount a Secret with which its broker does not start?

@@ -162,7 +162,7 @@ pub fn plan(
         return hands_off(guard, SOON);
     }
     let leaf = leaf(cluster, observed, now);
-    let hold = archives.blocks_restart.or(observed.certificate_blocks_restart());
+    let hold = archives.blocks_restart;
     let (mut roll, mut rollout) = canary_rollout::plan(mqc, cluster, observed, leaf.id(), hold, now);
     requested_restart::add_to(&mut roll, &rollout, cluster, observed, hold, now);
     if let BootstrapGuard::Bootstrap { member, .. } = &guard {

@@ -95,6 +95,7 @@ fn disruptions(cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &Cl
 /// Why the member's next pod would not work, as far as that is known without a request.
 fn from_facts(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32) -> Option<Blocker> {
     disk_limit_during_growth::blocks_restart(cluster, observed, number)
+        .or_else(|| observed.certificate_blocks_restart(number))
 }
 
 async fn check(

@@ -44,10 +44,11 @@ fn without(given: Value, default: &Value) -> Value {
 }
 
 /// The digest of the last spec that was in effect. Earlier versions of the operator recorded none. The present spec
-/// then counts as in effect if the cluster was Ready or bootstrapped.
+/// then counts as in effect if the cluster was Ready, or is bootstrapped and no longer on its way to that spec.
 pub fn in_effect(mqc: &MessageQueueCluster, before: &MessageQueueClusterStatus) -> Option<String> {
     let known = before.applied_spec.clone();
-    known.or_else(|| (before.is(ConditionType::Ready) || before.was_bootstrapped()).then(|| digest(&mqc.spec)))
+    let has_formed = before.was_bootstrapped() && before.progress.is_none();
+    known.or_else(|| (before.is(ConditionType::Ready) || has_formed).then(|| digest(&mqc.spec)))
 }
 
 /// The remaining work, at its lowest since the last change of the spec. `since` is when it reached that point.
