@@ -220,25 +220,41 @@ bad-images: cluster-images
 	  $(CLUSTER_TOOL) load-image $(IMAGES)/bad.tar; \
 	done
 
+# What stands in for Istio's sidecar in the cases `mesh` and `mesh-revert`.
+mesh-image: cluster-images
+	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mesh -keyout - 2>/dev/null >$(IMAGES)/mesh.pem
+	release/image "$$(command -v nft)" "$$(command -v socat)" --shell -o $(IMAGES)/mesh.tar -t holdfast/mesh-sidecar:1 \
+	  --file tests/cluster/mesh-sidecar.sh=/usr/local/mesh-sidecar.sh --file $(IMAGES)/mesh.pem=/usr/local/mesh.pem
+	$(CLUSTER_TOOL) load-image $(IMAGES)/mesh.tar
+
 E2E = $(BIN)/holdfast-e2e
 E2E_IMAGES = --broker-image "$$(cat $(IMAGES)/broker.name)" --operator-image "$$(cat $(IMAGES)/operator.name)"
 E2E_CASES = $(patsubst main,ready management leader-kill roll backup,$(CASE))
 RUN_CASES = $(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) cases --strikes $(STRIKES) $(E2E_CASES)
 # Each is a case and a part of .ci/install.
 E2E_NEEDS := $(addsuffix /minio,archive archive-outage standby failback) flux/gitops argo-cd/gitops alerts/prometheus \
-  service-accounts/go-example new-team/kcat new-team/mosquitto-clients exposure/gateway-crds
+  service-accounts/go-example new-team/kcat new-team/mosquitto-clients exposure/gateway-crds \
+  cert-manager/neighbours prometheus-operator/neighbours prometheus-operator/prometheus
 
 e2e-needs:
 	$(COMPILE) --bin holdfast-e2e
 	$(E2E) list $(E2E_CASES) >/dev/null
 	.ci/install python $(sort $(notdir $(filter $(or $(addsuffix /%,$(E2E_CASES)),%),$(E2E_NEEDS))))
 
-e2e: e2e-needs cluster-images $(if $(filter canary,$(or $(CASE),canary)),bad-images) ## end-to-end cases on the local Kubernetes (as root): CASE=name
+e2e: e2e-needs cluster-images $(if $(filter canary,$(or $(CASE),canary)),bad-images) $(if $(filter mesh%,$(CASE)),mesh-image) ## end-to-end cases on the local Kubernetes (as root): CASE=name
 	$(RUN_CASES)
 
 # With the cluster and the images that are there, without compiling.
 e2e-again:
 	$(RUN_CASES)
+
+test-admission: cluster-up
+	cargo test --locked --workspace --test mock_api --no-run
+	$(CLUSTER_TOOL) exec -- cargo test --locked --workspace --test mock_api -- --ignored the_mock_admits_what_kubernetes_admits
+
+# It replaces the local Kubernetes, and removes its own at the end.
+test-oldest-kubernetes: cluster-down
+	trap '$(CLUSTER_TOOL) down' EXIT; HOLDFAST_KUBERNETES=oldest $(MAKE) e2e STRIKES=3 CASE="main quota bad-spec"
 
 e2e-upgrade: cluster-images
 	for name in broker operator; do \

@@ -8,8 +8,11 @@ from collections.abc import Iterator
 from stages import CACHE, ROOT, Kind, Stage
 
 COMPILE = Stage("cargo build --locked --workspace --bins --tests", Kind.REQUIRED)
+# It needs the local Kubernetes.
+ADMISSION = "make test-admission"
 # Ignored tests in Rust that need more than time, by a part of their name.
 SPECIAL_RUST = {
+    "the_mock_admits": ADMISSION,
     "a_real_server_keeps_the_contract": "make test-store",
     "hundreds_of_clusters": "make test-fleet CLUSTERS=100",
     "mutants::": "cargo test --locked --profile sim -p holdfast-sim --features mutants --test scenarios mutants:: -- --include-ignored",
@@ -24,7 +27,7 @@ SPECIAL_PYTHON = {
 # Making and loading the images again would add half a minute to each case.
 E2E = "make e2e-needs e2e-again CASE={}"
 # These need further images.
-SPECIAL_E2E = {"operator-upgrade": "make e2e-upgrade", "canary": "make e2e CASE=canary"}
+SPECIAL_E2E = {"operator-upgrade": "make e2e-upgrade"} | {case: f"make e2e CASE={case}" for case in ["canary", "mesh", "mesh-revert"]}
 # These queue millions of messages, or open 1,000 connections a second. The test build and its clients are too slow.
 SPECIAL_DRILLS = {fault: f"make drill FAULT={fault} BUILD=release" for fault in ["30", "31", "long-queue", "restart", "restart-long"]}
 # The other profiles of the simulator get 20 seeds.
@@ -94,9 +97,11 @@ def everything() -> Iterator[Stage]:
     for case in listed(r"^\S+", binary("holdfast-e2e"), "list"):
         yield Stage(SPECIAL_E2E.get(case, E2E.format(case)))
     yield Stage("make demo BUILD=try")
+    yield Stage(ADMISSION)
+    yield Stage("make test-oldest-kubernetes")
     yield Stage("make cluster-down", Kind.SETUP)
     yield Stage(f"make test-rust FLAGS='--ignored --skip {' --skip '.join(SPECIAL_RUST)}'")
-    yield from map(Stage, SPECIAL_RUST.values())
+    yield from (Stage(command) for command in SPECIAL_RUST.values() if command != ADMISSION)
     yield Stage("cargo test --locked --workspace --doc")
     yield Stage(".ci/install frameworks", Kind.SETUP)
     yield from slow_python()

@@ -11,6 +11,7 @@ use serde_json::Value;
 mod limit_ranges;
 pub mod pods;
 pub mod quotas;
+mod real_server;
 mod tests;
 
 /// All stored objects, by their paths.

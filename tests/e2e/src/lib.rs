@@ -8,6 +8,7 @@ pub mod demo;
 pub mod failover;
 pub mod install;
 pub mod kubernetes;
+pub mod neighbour;
 pub mod pika;
 pub mod plugin;
 pub mod port_forward;

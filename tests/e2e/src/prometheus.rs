@@ -73,14 +73,26 @@ impl Prometheus {
     /// # Errors
     /// If there are no such objects, or Prometheus is not installed or does not start.
     pub async fn start(kubernetes: &Kubernetes, selected: &str) -> Result<Self> {
+        let rules = operator::rules(kubernetes, selected).await?;
+        Self::start_with(kubernetes, &rules, operator::scrape_configs(kubernetes, selected).await?).await
+    }
+
+    /// Starts it with this rule file. Each job chooses from all pods.
+    ///
+    /// # Errors
+    /// If Prometheus is not installed or does not start.
+    pub async fn start_with(kubernetes: &Kubernetes, rule_file: &Value, mut jobs: Vec<Value>) -> Result<Self> {
         let folder = tempfile::tempdir().context("a directory for Prometheus")?;
         let file = |name: &str| folder.path().join(name);
         let (targets, rules, log) = (file("targets.json"), file("rules.json"), file("log"));
-        std::fs::write(&rules, operator::rules(kubernetes, selected).await?.to_string())?;
+        std::fs::write(&rules, rule_file.to_string())?;
+        for job in &mut jobs {
+            job["file_sd_configs"] = json!([{ "files": [targets] }]);
+        }
         let configuration = json!({
             "global": { "evaluation_interval": "1s" },
             "rule_files": [rules],
-            "scrape_configs": operator::scrape_configs(kubernetes, selected, &targets).await?,
+            "scrape_configs": jobs,
         });
         std::fs::write(file("prometheus.json"), configuration.to_string())?;
         let program = cached_program("prometheus/usr/bin/prometheus");

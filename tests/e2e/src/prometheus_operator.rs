@@ -1,11 +1,10 @@
 //! Stands in for the Prometheus Operator: turns `PodMonitor`s and `PrometheusRule`s into the configuration of a
-//! Prometheus. The local cluster has no Prometheus Operator.
+//! Prometheus. The real one takes minutes to build, and has a case of its own.
 //!
 //! In that configuration, a minute lasts a second. Otherwise, a case would have to wait for many minutes until an alert
 //! compares the present with the past.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -121,11 +120,11 @@ pub async fn rules(kubernetes: &Kubernetes, selected: &str) -> Result<Value> {
     Ok(json!({ "groups": groups }))
 }
 
-/// One job for each endpoint of each `PodMonitor` with the label `selected`. All choose from the same `targets`.
+/// One job for each endpoint of each `PodMonitor` with the label `selected`.
 ///
 /// # Errors
 /// If there are none, or one has a field that is not known here.
-pub async fn scrape_configs(kubernetes: &Kubernetes, selected: &str, targets: &Path) -> Result<Vec<Value>> {
+pub async fn scrape_configs(kubernetes: &Kubernetes, selected: &str) -> Result<Vec<Value>> {
     let mut jobs = Vec::new();
     for mut object in objects(kubernetes, "podmonitors", selected).await? {
         let text = |key: &str| object["metadata"][key].as_str().unwrap_or_default().to_owned();
@@ -140,7 +139,6 @@ pub async fn scrape_configs(kubernetes: &Kubernetes, selected: &str, targets: &P
             }
             jobs.push(json!({
                 "job_name": format!("podMonitor/{namespace}/{name}/{number}"),
-                "file_sd_configs": [{ "files": [targets] }],
                 "scrape_interval": faster(&endpoint.interval),
                 "scrape_timeout": faster(&endpoint.interval),
                 "metrics_path": endpoint.path,
@@ -188,6 +186,7 @@ fn targets_of(pod: &Value) -> Vec<Value> {
     });
     for (label, value) in pod["metadata"]["labels"].as_object().into_iter().flatten() {
         common[meta_label(label)] = value.clone();
+        common[meta_label(label).replacen("_label_", "_labelpresent_", 1)] = "true".into();
     }
     let mut targets = Vec::new();
     for container in pod["spec"]["containers"].as_array().into_iter().flatten() {
@@ -255,6 +254,7 @@ mod tests {
             "__meta_kubernetes_namespace": "shop",
             "__meta_kubernetes_pod_name": "orders-0-0",
             "__meta_kubernetes_pod_label_app_kubernetes_io_name": "holdfast",
+            "__meta_kubernetes_pod_labelpresent_app_kubernetes_io_name": "true",
             "__meta_kubernetes_pod_container_name": "broker",
             "__meta_kubernetes_pod_container_port_name": "http",
         });

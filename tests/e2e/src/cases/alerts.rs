@@ -36,7 +36,8 @@ const QUOTAS: &str = r#"{"max-stored-bytes": 100000000000, "max-publish-messages
 
 pub(super) async fn run(context: &Context) -> Result<()> {
     let brokers = context.brokers().await?;
-    switch_on(&context.kubernetes).await?;
+    prometheus_operator::install_kinds(&context.kubernetes).await?;
+    switch_on().await?;
     rabbitmqctl(&["set_vhost_limits", QUOTAS]).await?;
     let outcome = observe(context, &brokers).await;
     // Switch monitoring off again for the following cases, even if this one has failed.
@@ -50,8 +51,7 @@ async fn rabbitmqctl(args: &[&str]) -> Result<()> {
 }
 
 /// Upgrades the release with the command in docs/monitoring.md.
-async fn switch_on(kubernetes: &Kubernetes) -> Result<()> {
-    prometheus_operator::install_kinds(kubernetes).await?;
+pub(super) async fn switch_on() -> Result<()> {
     install::namespace(&Kubernetes { namespace: "monitoring".to_owned() }).await?;
     let upgrade = ["upgrade", RELEASE, "charts/holdfast", "--namespace", OPERATOR_NAMESPACE];
     let values = ["--reset-then-reuse-values", "--values=-", "--wait", "--timeout=90s"];
@@ -96,7 +96,7 @@ async fn use_a_queue(uris: &[String]) -> Result<()> {
     Ok(())
 }
 
-async fn every_pod_is_scraped(prometheus: &Prometheus, brokers: &[Pod]) -> Result<()> {
+pub(super) async fn every_pod_is_scraped(prometheus: &Prometheus, brokers: &[Pod]) -> Result<()> {
     let operators = Kubernetes { namespace: OPERATOR_NAMESPACE.to_owned() }.get(&["pods"]).await?;
     let operators =
         operators["items"].as_array().into_iter().flatten().filter_map(|it| it["metadata"]["name"].as_str());

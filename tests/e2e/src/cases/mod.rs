@@ -9,6 +9,7 @@ mod backup_faults;
 mod backup_schedule;
 mod bad_spec;
 mod canary;
+mod cert_manager;
 mod chart;
 mod cluster_under_load;
 mod csi;
@@ -22,13 +23,17 @@ mod kafka;
 mod live_changes;
 mod management;
 mod many_clusters;
+mod namespace_fixture;
 mod operator_upgrade;
 mod pika_durability;
 mod plugin;
 mod production_settings;
 mod quorum_recovery;
+mod real_prometheus_operator;
+mod repair_with_cordon;
 mod replace_member;
 mod replication_factor;
+mod resource_quota;
 mod restart;
 mod restore;
 mod restore_in_place;
@@ -38,6 +43,7 @@ mod rolling_restart;
 mod scale_down;
 mod scale_with_data;
 mod service_accounts;
+mod service_mesh;
 mod shovel;
 mod spec_changes;
 mod standby;
@@ -361,6 +367,42 @@ pub const CASES: &[Case] = &[
         shows: "a node dies for good with a member and a gigabyte of messages: a new member gets copies of all of it",
         by_name_only: true,
         run: |c| Box::pin(replace_member::run(c)),
+    },
+    Case {
+        name: "quota",
+        shows: "more memory than a ResourceQuota allows is Stalled with Kubernetes' reason, and stops no pod",
+        by_name_only: true,
+        run: |_| Box::pin(resource_quota::run()),
+    },
+    Case {
+        name: "cordon",
+        shows: "a lost member is replaced, and another on request, while the third one's node is cordoned",
+        by_name_only: true,
+        run: |_| Box::pin(repair_with_cordon::run()),
+    },
+    Case {
+        name: "cert-manager",
+        shows: "the example works with cert-manager; an unusable key and an expired certificate are named, and restart no pod",
+        by_name_only: true,
+        run: |_| Box::pin(cert_manager::run()),
+    },
+    Case {
+        name: "mesh-revert",
+        shows: "a sidecar cuts the first member off from its peers, under load: no second one gets it, and a revert heals",
+        by_name_only: true,
+        run: |_| Box::pin(service_mesh::revert()),
+    },
+    Case {
+        name: "mesh",
+        shows: "a new cluster under strict mTLS names the error and the sidecar, and forms with the manual's annotations",
+        by_name_only: true,
+        run: |_| Box::pin(service_mesh::new_cluster()),
+    },
+    Case {
+        name: "prometheus-operator",
+        shows: "the Prometheus Operator accepts the chart's monitors and rules, and its configuration scrapes every pod",
+        by_name_only: true,
+        run: |c| Box::pin(real_prometheus_operator::run(c)),
     },
     Case {
         name: "backup-faults",
