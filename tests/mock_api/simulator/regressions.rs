@@ -68,7 +68,6 @@ regressions! {
     // Invariants 6 and 7.
     a_new_cluster_in_a_strict_mesh_forms_with_the_annotations: [InjectSidecars, Settle, INBOUND_ONLY, OUTBOUND_TOO, Settle];
     a_new_cluster_that_its_sidecars_cut_off_heals_with_a_revert: [SIDECAR];
-    #[ignore = "not fixed yet"]
     a_new_cluster_that_never_gets_a_quorum_is_stalled: [SIDECAR, INBOUND_ONLY];
     a_revert_reaches_a_member_that_its_sidecar_cuts_off: [Settle, SIDECAR];
     a_revert_reaches_a_member_that_its_sidecar_keeps_behind: [Settle, SIDECAR, INBOUND_ONLY];
