@@ -176,7 +176,7 @@ sim: ## the simulator: SEEDS=n, SEED=n, PROFILE=name, FAULT=n
 
 sim-operator: ## the operator's simulator: SEEDS=n from SEED=n on; SEED=n alone is traced
 	HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(if $(SEED),$(if $(filter file,$(origin SEEDS)),,$(SEEDS)),$(SEEDS)) HOLDFAST_STEPS=$(STEPS) \
-	  cargo test --locked --workspace --test mock_api -- --include-ignored --nocapture seeds_keep_the_invariants
+	  cargo test --locked --workspace --test mock_api -- --nocapture seeds_keep_the_invariants
 
 sim-faults:
 	$(COMPILE) --bin holdfast-sim

@@ -43,7 +43,6 @@ fn variable<T: std::str::FromStr>(name: &str) -> Option<Vec<T>> {
 /// `HOLDFAST_SEEDS` seeds run from `HOLDFAST_SEED` on. A seed alone is traced, with only the steps at the positions in
 /// `HOLDFAST_STEPS` if that is set. `HOLDFAST_WITH=Cordon+Replace` leaves out seeds whose steps lack these texts.
 #[test]
-#[ignore = "the operator still has known faults"]
 fn seeds_keep_the_invariants() {
     let number = |name| variable::<u64>(name).map(|numbers| numbers[0]);
     let (first, count) = (number("HOLDFAST_SEED"), number("HOLDFAST_SEEDS"));
