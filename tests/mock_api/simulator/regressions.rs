@@ -73,6 +73,7 @@ regressions! {
     a_revert_reaches_a_member_that_its_sidecar_keeps_behind: [Settle, SIDECAR, INBOUND_ONLY];
     a_revert_reaches_a_successor_that_runs_but_cannot_join:
         [REPAIRS, Settle, SIDECAR, INBOUND_ONLY, BreakDisk(0), StopZone(1), Settle];
+    a_revert_reaches_a_member_that_is_cut_off_while_another_is_lost: [Settle, SIDECAR, Run(2), DeleteNode(0)];
     a_revert_reaches_the_successor_of_a_lost_member:
         [Settle, DeleteNode(0), Edit("pod: {spec: {nodeSelector: {pool: absent}}}")];
 }

@@ -334,7 +334,7 @@ pub fn awaits_start(names: &Names, observed: &ObservedCluster, number: u32) -> b
     !has_node && observed.quorum_member().is_some() && !observed.has_joined(&names.pod(number))
 }
 
-/// Does the member take part in no quorum, while the others are up? Stopping it then costs nothing.
+/// Does the member take part in no quorum, while the others are up or lost? Stopping it then costs nothing.
 fn is_cut_off(names: &Names, members: &[u32], observed: &ObservedCluster, member: u32) -> bool {
     let (name, Some(facts)) = (names.pod(member), observed.members.get(&member)) else { return false };
     let is_heard = observed.health().any(|(_, it)| it.members.iter().any(|known| known.name == name && known.live));
@@ -342,9 +342,9 @@ fn is_cut_off(names: &Names, members: &[u32], observed: &ObservedCluster, member
         Some(health) => !health.quorum,
         None => !is_heard && facts.pod.as_ref().is_some_and(|pod| !pod.ready),
     };
-    let responds =
-        |number: &u32| *number == member || observed.members.get(number).is_some_and(|it| it.health().is_some());
-    is_out && (observed.quorum_member().is_some() || members.iter().all(responds))
+    let responds = |number: u32| observed.members.get(&number).is_some_and(|it| it.health().is_some());
+    let is_accounted_for = |number: &u32| *number == member || responds(*number) || observed.lost.contains_key(number);
+    is_out && (observed.quorum_member().is_some() || members.iter().all(is_accounted_for))
 }
 
 /// As [`others_unfit`], for a member that does not serve. Its restart may be what the others wait for.

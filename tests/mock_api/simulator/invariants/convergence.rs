@@ -49,6 +49,10 @@ pub fn check(model: &Model, writes: &[String]) -> Checked {
         "InvalidSpec" => true,
         // canary.md: an update is rolled back if an updated member fails for any reason.
         "RolledBack" => spec["rollout"]["canary"].is_object(),
+        // canary.md: an alarm pauses an update, even one that would end it.
+        "RolloutPaused" if spec["rollout"]["canary"].is_object() && !model.alarms().is_empty() => true,
+        // No node has that much, whatever the limit is.
+        _ if spec["resources"]["requests"]["memory"] == "32Gi" => true,
         _ => has_bad_value(spec) || model.pods.values().any(|pod| pod.unschedulable.is_some()),
     };
     require(has_cause, 6, "Stalled without a cause", says)
