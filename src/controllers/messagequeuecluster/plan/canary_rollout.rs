@@ -96,7 +96,9 @@ pub fn plan(
             let (update, waits) = evaluator.next(status.update.as_ref());
             let is_recorded = status.update.as_ref().is_some_and(|it| it.failing_before == update.failing_before);
             let recording = || (!is_recorded).then(|| "the update is being recorded".to_owned());
-            gate.closed = waits.as_ref().map(|it| it.message.clone()).or_else(recording);
+            // No canary passes without a quorum, and a cluster that has never served may need this template to get one.
+            let can_run_canary = status.last_good_spec.is_some() || observed.quorum_member().is_some();
+            gate.closed = waits.as_ref().filter(|_| can_run_canary).map(|it| it.message.clone()).or_else(recording);
             if is_recorded && update.failure.is_none() {
                 gate.exempt = numbers(&|member| update.failing_before.contains(&member.name));
             }
