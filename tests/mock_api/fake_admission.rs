@@ -33,6 +33,11 @@ pub struct Rejection {
     pub message: String,
 }
 
+/// The rule that an object breaks, in Kubernetes' words.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Violation(String);
+
 /// The parts of an object's path.
 #[derive(Clone, Copy)]
 struct Address<'a> {
@@ -56,7 +61,7 @@ impl<'a> Address<'a> {
         if self.group.is_empty() { self.resource.into() } else { format!("{}.{}", self.resource, self.group) }
     }
 
-    fn forbidden(&self, why: String) -> Rejection {
+    fn forbidden(&self, why: Violation) -> Rejection {
         Rejection { code: 403, message: format!("{} \"{}\" is forbidden: {why}", self.qualified(), self.name) }
     }
 }
@@ -119,12 +124,12 @@ fn call_webhooks(objects: &Objects, kind: &str, address: Address<'_>, write: &Wr
 
 /// Unlike Kubernetes, this lets a claim grow unless its class says `allowVolumeExpansion: false`, since most tests'
 /// classes do not mention it.
-fn check_expansion(objects: &Objects, claim: &Value, old: Option<&Value>) -> Result<(), String> {
+fn check_expansion(objects: &Objects, claim: &Value, old: Option<&Value>) -> Result<(), Violation> {
     let size = |claim: &Value| amount(&claim["spec"]["resources"]["requests"]["storage"]);
     let class = format!("/apis/storage.k8s.io/v1/storageclasses/{}", text(&claim["spec"]["storageClassName"]));
     let is_fixed = objects.get(&class).is_some_and(|class| class["allowVolumeExpansion"] == false);
     match is_fixed && old.is_some_and(|old| size(claim) > size(old)) {
-        true => Err("only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize".into()),
+        true => Err(Violation("only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize".into())),
         false => Ok(()),
     }
 }
@@ -164,10 +169,10 @@ fn written(resource: &str, amount: i64) -> String {
 }
 
 /// Several errors, as Kubernetes joins them.
-fn joined(errors: Vec<String>) -> Result<(), String> {
+fn joined(errors: Vec<String>) -> Result<(), Violation> {
     match errors.as_slice() {
         [] => Ok(()),
-        [only] => Err(only.clone()),
-        all => Err(format!("[{}]", all.join(", "))),
+        [only] => Err(Violation(only.clone())),
+        all => Err(Violation(format!("[{}]", all.join(", ")))),
     }
 }

@@ -34,14 +34,14 @@ mod node_fit;
 mod pod_usage;
 mod quota;
 
-enum Failure {
+enum PreflightError {
     /// The pod would not start, for this reason.
     Refused(String),
     /// A request failed, and may succeed in the next pass.
     Api(Box<kube::Error>),
 }
 
-impl From<kube::Error> for Failure {
+impl From<kube::Error> for PreflightError {
     fn from(error: kube::Error) -> Self {
         Self::Api(Box::new(error))
     }
@@ -120,11 +120,11 @@ async fn check(
         Disruption::Create(_) => "gets the previous template",
     };
     Some(match result.err()? {
-        Failure::Refused(why) => Blocker {
+        PreflightError::Refused(why) => Blocker {
             reason: Reason::PreflightFailed,
             message: format!("{name} {what}, since {why:.1000}. Remove the cause, or take the change back"),
         },
-        Failure::Api(error) => Blocker {
+        PreflightError::Api(error) => Blocker {
             reason: Reason::RemovalHeld,
             message: format!("{name} {what}, since its preflight cannot run: {}", describe_error(&error)),
         },
@@ -137,7 +137,7 @@ async fn check_next_pod(
     observed: &ObservedCluster,
     plan: &ClusterPlan,
     number: u32,
-) -> Result<(), Failure> {
+) -> Result<(), PreflightError> {
     let (names, member) = (&cluster.names, observed.members.get(&number));
     let template = match plan.write.contains(&number) {
         true => {
@@ -152,7 +152,7 @@ async fn check_next_pod(
     let present = Api::<Pod>::namespaced(ctx.client.clone(), &names.namespace).get_opt(&names.pod(number)).await?;
     let set_uid = member.and_then(|member| member.stateful_set.as_ref()).map(|set| set.uid.as_str());
     let next = serde_json::from_value(pod_of(template, cluster, number, set_uid))
-        .map_err(|error| Failure::Refused(format!("its template is invalid: {error}")))?;
+        .map_err(|error| PreflightError::Refused(format!("its template is invalid: {error}")))?;
     let next = admission::create(ctx, &names.namespace, next, present.as_ref()).await?;
     let volume = member.and_then(|member| member.volume.as_ref()?.name.as_deref());
     node_fit::check(ctx, &next, present.as_ref(), volume).await

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{amount, entries, joined, pods, text, written};
+use super::{Violation, amount, entries, joined, pods, text, written};
 
 /// Kubernetes completes a LimitRange itself: `default` from `max`, and `defaultRequest` from `default` or `min`.
 pub fn add_defaults(ranges: &[&Value], pod: &mut Value) {
@@ -19,7 +19,7 @@ pub fn add_defaults(ranges: &[&Value], pod: &mut Value) {
     });
 }
 
-pub fn check_pod(ranges: &[&Value], pod: &Value) -> Result<(), String> {
+pub fn check_pod(ranges: &[&Value], pod: &Value) -> Result<(), Violation> {
     let mut errors = Vec::new();
     for range in ranges {
         if range["type"] == "Container" {
@@ -35,7 +35,7 @@ pub fn check_pod(ranges: &[&Value], pod: &Value) -> Result<(), String> {
     joined(errors)
 }
 
-pub fn check_claim(ranges: &[&Value], claim: &Value) -> Result<(), String> {
+pub fn check_claim(ranges: &[&Value], claim: &Value) -> Result<(), Violation> {
     let size = |_: &str, resource: &str| amount(&claim["spec"]["resources"]["requests"][resource]);
     let ranges = ranges.iter().filter(|range| range["type"] == "PersistentVolumeClaim");
     joined(ranges.flat_map(|range| violations(range, size)).map(|it| it.replace("but limit", "but request")).collect())

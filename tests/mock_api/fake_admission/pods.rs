@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{amount, entries, items, joined, text};
+use super::{Violation, amount, entries, items, joined, text};
 
 const CONTAINER_LISTS: [&str; 2] = ["containers", "initContainers"];
 
@@ -62,7 +62,7 @@ fn qos_class(pod: &Value) -> &'static str {
 }
 
 /// `old` is the pod before a resize.
-pub fn validate(pod: &Value, old: Option<&Value>) -> Result<(), String> {
+pub fn validate(pod: &Value, old: Option<&Value>) -> Result<(), Violation> {
     let mut errors = Vec::new();
     for (at, container) in items(&pod["spec"]["containers"]).enumerate() {
         let (field, resources) = (format!("spec.containers[{at}].resources"), &container["resources"]);

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Address, Objects, amount, below, entries, pods, text, written};
+use super::{Address, Objects, Violation, amount, below, entries, pods, text, written};
 
 /// For `limits.memory`, the side and the resource of a container. None for anything but CPU and memory.
 fn of_containers(key: &str) -> Option<(&str, &str)> {
@@ -53,7 +53,7 @@ pub(super) fn check(
     address: Address<'_>,
     object: &Value,
     old: Option<&Value>,
-) -> Result<(), String> {
+) -> Result<(), Violation> {
     for quota in below(objects, &format!("/api/v1/namespaces/{}/resourcequotas/", address.namespace)) {
         let name = text(&quota["metadata"]["name"]);
         let mut hard: Vec<(&String, &Value)> = entries(&quota["spec"]["hard"]).collect();
@@ -66,7 +66,7 @@ pub(super) fn check(
         };
         let unspecified: Vec<String> = hard.iter().filter_map(unspecified).collect();
         if !unspecified.is_empty() {
-            return Err(format!("failed quota: {name}: must specify {}", unspecified.join("; ")));
+            return Err(Violation(format!("failed quota: {name}: must specify {}", unspecified.join("; "))));
         }
         let excess = |(key, limit): &(&String, &Value)| {
             let added = usage(key, address, object) - old.map_or(0, |old| usage(key, address, old));
@@ -77,7 +77,9 @@ pub(super) fn check(
         let excesses: Vec<[String; 3]> = hard.iter().filter_map(excess).collect();
         if !excesses.is_empty() {
             let [added, used, limit] = [0, 1, 2].map(|at| Vec::from_iter(excesses.iter().map(|it| &*it[at])).join(","));
-            return Err(format!("exceeded quota: {name}, requested: {added}, used: {used}, limited: {limit}"));
+            return Err(Violation(format!(
+                "exceeded quota: {name}, requested: {added}, used: {used}, limited: {limit}"
+            )));
         }
     }
     Ok(())

@@ -6,18 +6,23 @@ use kube::{
     api::{Patch, PatchParams, PostParams},
 };
 
-use super::{Failure, quota};
+use super::{PreflightError, quota};
 use crate::{cluster_view::pod_resize::Resources, reconciler::Context};
 
 /// Returns the pod as admission has completed it. `present` is the pod that goes before `next` is created.
-pub async fn create(ctx: &Context, namespace: &str, mut next: Pod, present: Option<&Pod>) -> Result<Pod, Failure> {
+pub async fn create(
+    ctx: &Context,
+    namespace: &str,
+    mut next: Pod,
+    present: Option<&Pod>,
+) -> Result<Pod, PreflightError> {
     let pods = Api::<Pod>::namespaced(ctx.client.clone(), namespace);
     let status = match pods.create(&PostParams { dry_run: true, ..PostParams::default() }, &next).await {
         Ok(admitted) => return Ok(admitted),
         Err(kube::Error::Api(status)) => status,
         Err(error) => return Err(error.into()),
     };
-    let rejected = |why: &str| Failure::Refused(format!("Kubernetes would reject its next pod: {why}"));
+    let rejected = |why: &str| PreflightError::Refused(format!("Kubernetes would reject its next pod: {why}"));
     let message = status.message.replace("-preflight\"", "\"");
     match (status.code, quota::Exceeded::parse(&message)) {
         // Quotas are the last step of admission, so all others have passed.
@@ -41,12 +46,12 @@ pub async fn create(ctx: &Context, namespace: &str, mut next: Pod, present: Opti
 
 /// Fails only for a quota or a LimitRange, which would reject a new pod too. After any other rejection, the change
 /// becomes a restart.
-pub async fn resize(ctx: &Context, namespace: &str, pod: &str, to: &Resources) -> Result<(), Failure> {
+pub async fn resize(ctx: &Context, namespace: &str, pod: &str, to: &Resources) -> Result<(), PreflightError> {
     const CAUSES: [&str; 4] = ["exceeded quota", "failed quota", " per Container is ", " per Pod is "];
     let (pods, params) = (Api::<Pod>::namespaced(ctx.client.clone(), namespace), PatchParams::default().dry_run());
     match pods.patch_subresource("resize", pod, &params, &Patch::Strategic(to.patch())).await {
         Err(kube::Error::Api(status)) if CAUSES.iter().any(|cause| status.message.contains(cause)) => {
-            Err(Failure::Refused(format!("Kubernetes rejects that: {}", status.message)))
+            Err(PreflightError::Refused(format!("Kubernetes rejects that: {}", status.message)))
         }
         _ => Ok(()),
     }

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{NodeSelectorTerm, Pod, PodSpec, Taint};
 use kube::{Api, ResourceExt, api::ListParams};
 
 use super::{
-    Failure,
+    PreflightError,
     pod_usage::{Amount, Side, amount, has_ended, pending_resize, total},
 };
 use crate::{
@@ -26,7 +26,12 @@ const MAX_MEASURED: usize = 20;
 const CORDON: &str = "node.kubernetes.io/unschedulable";
 
 /// `volume` is the name of the member's PersistentVolume.
-pub async fn check(ctx: &Context, next: &Pod, present: Option<&Pod>, volume: Option<&str>) -> Result<(), Failure> {
+pub async fn check(
+    ctx: &Context,
+    next: &Pod,
+    present: Option<&Pod>,
+    volume: Option<&str>,
+) -> Result<(), PreflightError> {
     // A pod that names its node is not scheduled.
     let Some(spec) = next.spec.as_ref().filter(|spec| spec.node_name.is_none()) else { return Ok(()) };
     if let Some((present, name)) = present.and_then(|pod| Some((pod, pod.spec.as_ref()?.node_name.as_ref()?))) {
@@ -63,7 +68,7 @@ pub async fn check(ctx: &Context, next: &Pod, present: Option<&Pod>, volume: Opt
         *causes.entry(cause).or_default() += 1;
     }
     let causes = Vec::from_iter(causes.iter().map(|(cause, count)| format!("{count} {cause}"))).join(", ");
-    Err(Failure::Refused(format!("no node would take its next pod (nodes: {causes})")))
+    Err(PreflightError::Refused(format!("no node would take its next pod (nodes: {causes})")))
 }
 
 fn matches_any(terms: &[NodeSelectorTerm], node: &NodeFacts) -> bool {

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     FakeBrokers, PODS, SETS, VOLUMES,
-    fake_admission::{Write, admit, items, pods::total, text},
+    fake_admission::{Rejection, Write, admit, items, pods::total, text},
 };
 
 fn owned_by(object: &Value) -> Value {
@@ -38,19 +38,19 @@ impl Model {
         self.backups.verifiers.get(member).unwrap_or(&self.fakes).clone()
     }
 
-    fn ensure(&self, collection: &str, name: &str, mut object: Value) -> Result<Value, String> {
+    fn ensure(&self, collection: &str, name: &str, mut object: Value) -> Result<Value, Rejection> {
         let metadata = &mut object["metadata"];
         (metadata["name"], metadata["namespace"]) = (json!(name), json!("shop"));
         metadata["creationTimestamp"] = json!(self.now());
         self.api.get(&format!("{collection}{name}")).map_or_else(|| self.create(collection, object), Ok)
     }
 
-    fn ensure_claim(&self, name: &str, mut claim: Value) -> Result<Value, String> {
+    fn ensure_claim(&self, name: &str, mut claim: Value) -> Result<Value, Rejection> {
         claim["status"] = json!({ "phase": "Bound", "capacity": claim["spec"]["resources"]["requests"] });
         self.ensure(VOLUMES, name, claim)
     }
 
-    fn ensure_pod(&self, name: &str, owner: &Value) -> Result<Value, String> {
+    fn ensure_pod(&self, name: &str, owner: &Value) -> Result<Value, Rejection> {
         let mut pod = owner["spec"]["template"].clone();
         (pod["apiVersion"], pod["kind"], pod["metadata"]["ownerReferences"]) =
             (json!("v1"), json!("Pod"), owned_by(owner));
@@ -82,10 +82,12 @@ impl Model {
         for job in self.all(JOBS).iter().filter(|job| job["status"]["conditions"].is_null()) {
             let (name, uid) = (text(&job["metadata"]["name"]), text(&job["metadata"]["uid"]));
             let pod = self.ensure_pod(&format!("job-{name}"), job);
-            self.warn(uid, "FailedCreate", pod.clone().err());
+            self.warn(uid, "FailedCreate", pod.clone().err().map(|it| it.message));
             match pod {
                 Ok(pod) => self.run_job(job, &pod),
-                Err(why) if job["metadata"]["creationTimestamp"] == json!(self.now()) => self.judge_rejection(&why),
+                Err(why) if job["metadata"]["creationTimestamp"] == json!(self.now()) => {
+                    self.judge_rejection(&why.message)
+                }
                 Err(_) => {}
             }
         }
@@ -109,7 +111,7 @@ impl Model {
         let snapshot = claim.map(|claim| text(&claim["spec"]["dataSource"]["name"]));
         if let Some(claim) = claim {
             let claim = json!({ "metadata": { "ownerReferences": owned_by(pod) }, "spec": claim["spec"] });
-            let rejection = self.ensure_claim(&format!("{name}-snapshot"), claim).err();
+            let rejection = self.ensure_claim(&format!("{name}-snapshot"), claim).err().map(|it| it.message);
             self.warn(uid, "FailedBinding", rejection.clone());
             let has_source = self.api.get(&format!("{SNAPSHOTS}{}", snapshot.unwrap_or_default())).is_some();
             if rejection.is_some() {
@@ -146,7 +148,7 @@ impl Model {
             claim["metadata"]["labels"] = set["spec"]["selector"]["matchLabels"].clone();
             let claim = self.ensure_claim(&format!("data-{member}"), claim);
             let pod = claim.and_then(|_| self.ensure_pod(&member, &set));
-            self.warn(text(&set["metadata"]["uid"]), "FailedCreate", pod.clone().err());
+            self.warn(text(&set["metadata"]["uid"]), "FailedCreate", pod.clone().err().map(|it| it.message));
             let running = json!({
                 "phase": "Running", "podIP": "10.0.1.1", "conditions": [{ "type": "Ready", "status": "True" }],
                 "containerStatuses": [container("broker", json!({ "running": {} }))],

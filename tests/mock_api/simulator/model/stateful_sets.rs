@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Link, Model, PodState, claim_path, harm::asks_for_sidecar, pod_path, set_path};
 use crate::{
     PODS, VOLUMES,
-    fake_admission::{items, text},
+    fake_admission::{Rejection, items, text},
 };
 
 /// Stands for the time that a kubelet takes to stop a pod.
@@ -38,23 +38,23 @@ impl Model {
             } else if is_wanted && !self.pods.contains_key(&member) {
                 let set = self.api.get(&set_path(&member)).expect("listed");
                 let refusal = self.create_claim(&member, &set).and_then(|()| self.create_pod(&member, &set)).err();
-                self.warn(text(&set["metadata"]["uid"]), "FailedCreate", refusal);
+                self.warn(text(&set["metadata"]["uid"]), "FailedCreate", refusal.map(|it| it.message));
             }
         }
     }
 
-    pub(super) fn create(&self, collection: &str, object: Value) -> Result<Value, String> {
+    pub(super) fn create(&self, collection: &str, object: Value) -> Result<Value, Rejection> {
         match self.api.handle(&Method::POST, collection.trim_end_matches('/'), "", object) {
             (201, object) => Ok(object),
-            (_, status) => Err(text(&status["message"]).to_owned()),
+            (code, status) => Err(Rejection { code, message: text(&status["message"]).to_owned() }),
         }
     }
 
-    fn create_claim(&self, member: &str, set: &Value) -> Result<(), String> {
+    fn create_claim(&self, member: &str, set: &Value) -> Result<(), Rejection> {
         match self.field(&claim_path(member), "/metadata") {
             Value::Null => {}
             present if present["deletionTimestamp"].is_null() => return Ok(()),
-            _ => return Err(format!("pvc data-{member} is being deleted")),
+            _ => return Err(Rejection { code: 409, message: format!("pvc data-{member} is being deleted") }),
         }
         let mut claim = set["spec"]["volumeClaimTemplates"][0].clone();
         claim["metadata"]["name"] = json!(format!("data-{member}"));
@@ -83,7 +83,7 @@ impl Model {
         pod
     }
 
-    fn create_pod(&mut self, member: &str, set: &Value) -> Result<(), String> {
+    fn create_pod(&mut self, member: &str, set: &Value) -> Result<(), Rejection> {
         let mut pod = self.create(PODS, self.next_pod(member, set))?;
         let has_sidecar = self.faults.injects_sidecars || asks_for_sidecar(&pod["metadata"]);
         if has_sidecar {
