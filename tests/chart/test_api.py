@@ -95,6 +95,21 @@ class Rules(unittest.TestCase):
             with self.assertRaisesRegex(Rejected, "cannot change"):
                 api.request("PATCH", stored, {"spec": {"vhost": "other"}})
 
+    def test_acls_that_would_not_be_enforced_are_rejected_in_both_versions(self) -> None:
+        base = {"cluster": {"name": "it"}, "vhost": "/", "user": "a"}
+        rule = {"resource": {"type": "topic", "name": "orders"}, "operations": ["Read"], "type": "allow", "host": "*"}
+        bad = {
+            "must be allow": {"type": "deny"},
+            "NetworkPolicy": {"host": "10.0.0.1"},
+            "either operations": {"operation": "Read"},
+            "name is required": {"resource": {"type": "group"}},
+        }
+        for version in [ALPHA, BETA]:
+            create(version, "Permission", base | {"acls": [rule, {"resource": {"type": "cluster"}, "operation": "Create"}]}, "dryRun=All")
+            for says, change in bad.items():
+                with self.assertRaisesRegex(Rejected, says):
+                    create(version, "Permission", base | {"acls": [rule | change]}, "dryRun=All")
+
     def test_examples_and_released_manifests_are_valid_in_both_versions(self) -> None:
         files = [*ROOT.glob("docs/examples/**/*.yaml"), *ROOT.glob("tests/released/*/manifests.yaml")]
         found = [it for file in files for it in yaml.safe_load_all(file.read_text()) if it]

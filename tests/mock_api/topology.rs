@@ -14,6 +14,7 @@ mod copied_users;
 mod declare;
 mod delete;
 mod gitops_commits;
+mod kafka_acls;
 mod kafka_topics;
 mod message_routes;
 mod permission_user_change;

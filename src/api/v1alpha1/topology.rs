@@ -54,12 +54,14 @@ macro_rules! kind {
 }
 
 mod cel_rules;
+mod kafka_acls;
 mod policies;
 mod queues_and_exchanges;
 mod shovel_federation;
 mod topic;
 mod vhosts_users_permissions;
 
+pub use kafka_acls::*;
 pub use policies::*;
 pub use queues_and_exchanges::*;
 pub use shovel_federation::*;

@@ -26,6 +26,7 @@ mod check_restrictions_applied;
 mod comparison;
 mod exchanges;
 mod invalid_spec;
+mod kafka_acls;
 pub(super) mod limits_conversion;
 mod management_request;
 mod passwords;
@@ -44,7 +45,8 @@ mod vhosts;
 pub use broker_object_lists::{Key, Listed, Listing};
 pub use check_restrictions_applied::Restriction;
 pub use comparison::Comparison;
-pub use invalid_spec::{InvalidSpec, UriProblem};
+pub use invalid_spec::{AclProblem, InvalidSpec, UriProblem};
+pub use kafka_acls::WITH_ACLS;
 pub use management_request::{Request, path};
 pub use passwords::{Imported, Password};
 pub use routes_still_in_use::Routes;
@@ -239,6 +241,7 @@ pub struct Inputs<'a> {
     pub password: Option<&'a Password>,
     /// Whether the cluster offers SCRAM.
     pub needs_verifiers: bool,
+    pub machine_version: u32,
     pub uris: Option<&'a Secret>,
 }
 

@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 use super::{
     Pass,
     compact_resource::{Stage, TopologyResource},
-    kinds::{Key, Listed, Listing, Request},
+    kinds::{Key, Listed, Listing, Request, WITH_ACLS},
     management_client::{Cluster, Listings},
 };
 use crate::{
@@ -73,7 +73,10 @@ impl<'a> OperatorUser<'a> {
 
     fn declaration(self, cluster: &Cluster) -> Request {
         let Credentials { name, password } = self.credentials(cluster);
-        Request::put(user_path(&name), json!({ "password": password, "tags": self.tags() }))
+        Request::put(
+            user_path(&name),
+            json!({ "password": password, "tags": self.tags(), "managed_by_operator": true }),
+        )
     }
 }
 
@@ -146,7 +149,8 @@ fn changes(pass: &Pass, cluster: &Cluster, listed: &Listed) -> Vec<Request> {
                 continue;
             }
         };
-        if row.is_none_or(|row| row["tags"] != caller.tags()) {
+        let lacks_mark = |row: &Value| cluster.machine_version >= WITH_ACLS && row["managed_by_operator"] != true;
+        if row.is_none_or(|row| row["tags"] != caller.tags() || lacks_mark(&row)) {
             requests.push(caller.declaration(cluster));
         }
         let path = |vhost: &str| format!("/api/permissions/{}/{}", percent_encoded(vhost), percent_encoded(&name));

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{
     Pass,
     compact_resource::{MAX_TABLE_BYTES, Stage, TopologyResource},
-    kinds::{Key, Listed, Listing, Source, refusal_for_team},
+    kinds::{Key, Listed, Listing, Source, WITH_ACLS, refusal_for_team},
     management_client::{Cluster, Listings, team_of},
     operator_users,
     selected_namespaces::SelectedTeams,
@@ -61,6 +61,11 @@ pub(super) async fn of<'a>(
         |it: &&TopologyResource| matches!(it.kind.stage, Stage::Users | Stage::TopicPermissions | Stage::Permissions);
     if objects.iter().any(concerns_user) {
         listings.read(pass.ctx, cluster, BTreeSet::from([Listing::Users, Listing::Permissions])).await?;
+    }
+    if cluster.machine_version >= WITH_ACLS
+        && objects.iter().any(|it| concerns_user(it) && cluster.team_of(it).is_some())
+    {
+        listings.read(pass.ctx, cluster, BTreeSet::from([Listing::Acls])).await?;
     }
     if objects.iter().any(|object| cluster.selected.has(&object.namespace)) {
         listings.read(pass.ctx, cluster, BTreeSet::from([Listing::Vhosts])).await?;
@@ -242,6 +247,14 @@ impl Rules<'_> {
             ));
         }
         let Some(row) = self.listed.row(&Key::of_user(user)) else {
+            // ACLs can be written before their user exists, and were not meant for whoever takes the name.
+            let is_of_others =
+                |team| namespace_in(user) != Some(team) && self.reaches_beyond(Listing::Acls, user, team);
+            if is_user && team.is_some_and(is_of_others) {
+                return Some(format!(
+                    "the name {user:?} has ACLs outside this namespace's virtual hosts: choose another"
+                ));
+            }
             let other =
                 namespace_in(user).filter(|it| is_user && team.is_some_and(|team| team != *it) && self.counts(it));
             return other
@@ -271,10 +284,14 @@ impl Rules<'_> {
     /// Whoever sets a user's tags by hand also removes the mark. That is repaired like any other change, unless the
     /// user has been given more than the team has.
     fn has_lost_its_mark(&self, object: &TopologyResource, user: &str, team: &str) -> bool {
-        let own = self.cluster.spec.vhosts_of_team(team).unwrap_or_default();
-        let is_beyond = |row: Value| row["user"] == user && !own.iter().any(|vhost| row["vhost"] == **vhost);
         let was_its = object.owns_object_in(self.uid) && object.has_ready_reason(Reason::Declared);
-        was_its && !self.listed.rows(Listing::Permissions).any(is_beyond)
+        was_its && ![Listing::Permissions, Listing::Acls].into_iter().any(|it| self.reaches_beyond(it, user, team))
+    }
+
+    /// Does the listing give the user access to a virtual host that the team does not have?
+    fn reaches_beyond(&self, listing: Listing, user: &str, team: &str) -> bool {
+        let own = self.cluster.spec.vhosts_of_team(team).unwrap_or_default();
+        self.listed.rows(listing).any(|row| row["user"] == user && !own.iter().any(|vhost| row["vhost"] == **vhost))
     }
 }
 

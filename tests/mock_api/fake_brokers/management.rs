@@ -56,13 +56,21 @@ impl BrokerObjects {
             let parts: Vec<&str> = path.split('/').collect();
             let is_list = match parts[..] {
                 ["queues", vhost] => self.rows.contains_key(&format!("vhosts/{vhost}")),
-                _ => matches!(parts[..], [_] | ["parameters", _] | ["bindings", ..]),
+                _ => matches!(parts[..], [_] | ["parameters", _] | ["bindings", ..] | ["holdfast", "acls"]),
             };
             let below = format!("{path}/");
             let rows = self.rows.iter().filter(|(at, _)| at.starts_with(&below));
-            is_list.then(|| rows.map(|(_, row)| row.clone()).collect())
+            is_list.then(|| rows.map(|(at, row)| self.with_managed_acls(at, row.clone())).collect())
         });
         answer.ok_or(MISSING)
+    }
+
+    fn with_managed_acls(&self, path: &str, mut row: Value) -> Value {
+        let set = path.strip_prefix("permissions/").and_then(|rest| self.rows.get(&format!("holdfast/acls/{rest}")));
+        if let Some(set) = set.filter(|set| set["managed_by_operator"] == true) {
+            row["managed_acls"] = set["acls"].clone();
+        }
+        row
     }
 
     pub fn write(&mut self, request: ManagementRequest) -> Result<Value, Refusal> {
@@ -84,7 +92,7 @@ impl BrokerObjects {
                 return self.put_topic(vhost, name, &json!(request.body)).map(|()| Value::Null);
             }
             ["users" | "vhosts" | "closed-queues" | "global-parameters", ..] => None,
-            ["parameters", _, vhost, ..] | [_, vhost, ..] => Some(vhost),
+            ["holdfast", "acls", vhost, _] | ["parameters", _, vhost, ..] | [_, vhost, ..] => Some(vhost),
             _ => return Err(MISSING),
         };
         if vhost.is_some_and(|vhost| !self.rows.contains_key(&format!("vhosts/{vhost}"))) {
@@ -131,6 +139,7 @@ impl BrokerObjects {
                 at.extend(row["exchange"].as_str().map(|exchange| format!("/{exchange}")));
                 row["user"] = last;
             }
+            ["holdfast", "acls", ..] => row["user"] = last,
             ["queues", ..] => {
                 row["type"] = row["arguments"].get("x-queue-type").cloned().unwrap_or_else(|| json!("classic"));
                 (row["name"], row["messages"]) = (last, json!(0));
@@ -191,6 +200,9 @@ impl BrokerObjects {
     fn delete(&mut self, path: &str, query: &str, parts: &[&str]) -> Result<(), Refusal> {
         if query.contains("if-empty=true") && self.rows.get(path).is_some_and(|queue| queue["messages"] != 0) {
             return Err((400, "queue not empty"));
+        }
+        if query == "if-managed=true" && self.rows.get(path).is_none_or(|set| set["managed_by_operator"] != true) {
+            return Ok(());
         }
         let row = self.rows.remove(path).ok_or(MISSING)?;
         match *parts {

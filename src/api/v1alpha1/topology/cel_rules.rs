@@ -110,3 +110,19 @@ pub fn only_growing(spec: &mut Schema) {
     add(spec, "self.partitions >= oldSelf.partitions", "partitions cannot be lowered");
     add(spec, appended, "routingKeys can only get further keys at their end");
 }
+
+pub fn acl_operations(rule: &mut Schema) {
+    add(rule, "has(self.operation) != has(self.operations)", "set either operations or operation");
+}
+
+pub fn acl_name(resource: &mut Schema) {
+    add(resource, "self.type == 'cluster' || has(self.name)", "name is required: write '*' for all");
+}
+
+pub fn only_allow(schema: &mut Schema) {
+    add(schema, "self == 'allow'", "must be allow, since deny rules are not enforced: allow only what the user needs");
+}
+
+pub fn any_host(schema: &mut Schema) {
+    add(schema, "self == '*'", "must be '*', since hosts are not checked: restrict them with a NetworkPolicy");
+}

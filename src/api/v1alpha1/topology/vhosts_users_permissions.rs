@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{NameReference, QueueType, cel_rules, yes};
+use super::{AclRule, NameReference, QueueType, cel_rules, yes};
 use crate::api::v1alpha1::custom_schemas;
 
 const QUANTITY: &str = "^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$";
@@ -155,7 +155,13 @@ kind! {
         #[serde(flatten)]
         pub grantee: Grantee,
         /// Regular expressions for the names of queues and exchanges. One that is missing allows nothing.
+        #[serde(default)]
         pub permissions: VhostPermissions,
+        /// What the user may do over Kafka, in addition. If this is set, even to an empty list, it replaces the user's
+        /// ACLs in the virtual host, and Kafka's tools cannot change them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schemars(length(max = 900))]
+        pub acls: Option<Vec<AclRule>>,
     }
 }
 

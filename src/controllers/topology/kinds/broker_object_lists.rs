@@ -12,6 +12,8 @@ pub enum Listing {
     VhostLimits,
     Users,
     Permissions,
+    /// Only who has ACLs, and where. The rows that the operator manages are listed with the permissions.
+    Acls,
     TopicPermissions,
     Queues,
     Exchanges,
@@ -30,6 +32,7 @@ impl Listing {
             Self::VhostLimits => "/api/vhost-limits",
             Self::Users => "/api/users",
             Self::Permissions => "/api/permissions",
+            Self::Acls => "/api/holdfast/acls?columns=vhost,user",
             Self::TopicPermissions => "/api/topic-permissions",
             Self::Queues => {
                 "/api/queues?disable_stats=true&columns=vhost,name,durable,auto_delete,exclusive,arguments,topic_config"
@@ -49,7 +52,7 @@ impl Listing {
     pub fn key_of(self, row: &Value) -> Key {
         let fields: &[&str] = match self {
             Self::Vhosts | Self::VhostLimits => &[],
-            Self::Permissions => &["user"],
+            Self::Permissions | Self::Acls => &["user"],
             Self::TopicPermissions => &["user", "exchange"],
             Self::Bindings => &["source", "destination_type", "destination", "routing_key", "arguments"],
             _ => &["name"],
@@ -113,6 +116,7 @@ impl fmt::Display for Key {
             Listing::Users => return write!(f, "user {first:?}"),
             Listing::Permissions => write!(f, "the permission of user {first:?}"),
             Listing::TopicPermissions => write!(f, "the permission of user {first:?} for exchange {:?}", name(1)),
+            Listing::Acls => write!(f, "the ACLs of user {first:?}"),
             Listing::Queues => write!(f, "queue {first:?}"),
             Listing::Exchanges => write!(f, "exchange {first:?}"),
             Listing::Bindings => write!(f, "the binding {:?} from {first:?} to {} {:?}", name(3), name(1), name(2)),

@@ -4,6 +4,7 @@
 //! The error texts never reveal a Secret's values.
 
 use super::queues::TYPE;
+use crate::api::v1alpha1::topology::AclOperation;
 
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidSpec {
@@ -15,6 +16,21 @@ pub enum InvalidSpec {
     NoPassword,
     #[error("the key {key} of Secret {secret} (uriSecret) {problem}")]
     Uris { secret: String, key: &'static str, problem: UriProblem },
+    #[error("acls[{index}] {problem}")]
+    Acl { index: usize, problem: AclProblem },
+}
+
+/// What is wrong with an ACL rule.
+#[derive(Debug, thiserror::Error)]
+pub enum AclProblem {
+    #[error("denies access or names a host, which is not enforced: allow only what the user needs, from any host")]
+    NotEnforced,
+    #[error(
+        "grants {0:?} on the cluster: use Create, Describe, DescribeConfigs or IdempotentWrite, or give the user the tag administrator"
+    )]
+    Administrative(AclOperation),
+    #[error("needs a resource name of 1 to {max_bytes} bytes")]
+    Name { max_bytes: usize },
 }
 
 /// What is wrong with a key of a link's Secret.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{
     BrokerObject, Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Restriction, Source,
-    management_request::path,
+    WITH_ACLS, kafka_acls, management_request::path,
 };
 use crate::api::v1alpha1::topology::{Grantee, Ownership, PermissionSpec, TopicPermissionSpec, TopicPermissions};
 
@@ -40,22 +40,38 @@ impl BrokerObject for PermissionSpec {
         &[Listing::Permissions]
     }
 
+    fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
+        (self.acls.is_some() && machine_version < WITH_ACLS).then_some("acls")
+    }
+
     /// Patterns cannot be compared in general, so only a change from everything or to nothing counts as a revocation.
     fn may_grant_more(&self, user: &str, listed: &Listed) -> bool {
         let Some(row) = listed.row(&self.key(user)) else { return true };
         let wanted = json!(self.permissions);
         let mut patterns = wanted.as_object().into_iter().flatten();
         patterns.any(|(name, new)| row[name] != *new && row[name] != ".*" && new != "" && new != "^$")
+            || kafka_acls::rows(self.acls.as_deref().unwrap_or_default())
+                .is_ok_and(|acls| !acls.is_subset(&kafka_acls::managed(&row).unwrap_or_default()))
     }
 
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
-        let wanted = json!(self.permissions);
-        let request = Request::put(path(&["permissions", &self.grantee.vhost, inputs.user]), wanted.clone());
-        Ok(Comparison::of_mutable(listed.row(&self.key(inputs.user)).as_ref(), &wanted, request))
+        let (vhost, user, wanted) = (&self.grantee.vhost, inputs.user, json!(self.permissions));
+        let patterns = Request::put(path(&["permissions", vhost, user]), wanted.clone());
+        let (row, acls) = (listed.row(&self.key(user)), self.acls.as_deref().map(kafka_acls::rows).transpose()?);
+        if row.as_ref().and_then(kafka_acls::managed) == acls {
+            return Ok(Comparison::of_mutable(row.as_ref(), &wanted, patterns));
+        }
+        // Access that moves between patterns and ACLs is granted before it is revoked.
+        Ok(match acls.map(|rows| kafka_acls::replacement(vhost, user, &rows)) {
+            Some(acls) if row.is_none() => Comparison::Missing(vec![patterns, acls]),
+            Some(acls) => Comparison::of_differences(vec!["acls"], vec![acls, patterns]),
+            None => Comparison::of_differences(vec!["acls"], vec![patterns, kafka_acls::deletion(vhost, user)]),
+        })
     }
 
     fn deletion(&self, user: &str, _: &Value) -> Deletion {
-        Deletion::By(vec![Request::delete(path(&["permissions", &self.grantee.vhost, user]))])
+        let vhost = &self.grantee.vhost;
+        Deletion::By(vec![Request::delete(path(&["permissions", vhost, user])), kafka_acls::deletion(vhost, user)])
     }
 }
 

@@ -55,6 +55,7 @@ fn compare_as(mark: Option<&str>, broker_object: &dyn BrokerObject, rows: &[(Lis
         mark,
         marks_vhost: false,
         needs_verifiers: false,
+        machine_version: 12,
         team_limits: None,
         password: Some(&password),
         uris: Some(&uris),

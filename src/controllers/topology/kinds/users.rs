@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{
     BrokerObject, Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Password, Request, Restriction,
-    Source,
+    Source, WITH_ACLS,
     comparison::{differing, has_same_items},
     limits_conversion,
     management_request::path,
@@ -72,6 +72,10 @@ impl BrokerObject for UserSpec {
             if lacks_verifiers || !password.has_hash(hash) {
                 body["scram_password"] = json!(plain);
             }
+        }
+        if inputs.machine_version >= WITH_ACLS {
+            body["managed_by_operator"] = json!(true);
+            names.extend((row["managed_by_operator"] != true).then_some("its protection from Kafka's tools"));
         }
         names.extend((!has_same_items(&row["tags"], &body["tags"])).then_some("tags"));
         names.extend((!changed.is_empty()).then_some("limits"));

@@ -67,7 +67,11 @@ fn each_kind_deletes_its_own_broker_object_and_no_other() {
         (spec::<ExchangeSpec>(json!({})), json!([{ "name": "q", "messages": 1 }]), "/api/exchanges/%2F/a%2Fb"),
         (spec::<ExchangeSpec>(json!({ "name": "amq.topic" })), Value::Null, ""),
         (spec::<UserSpec>(json!({})), Value::Null, "/api/users/u"),
-        (spec::<PermissionSpec>(fields.clone()), Value::Null, "/api/permissions/%2F/u"),
+        (
+            spec::<PermissionSpec>(fields.clone()),
+            Value::Null,
+            "/api/permissions/%2F/u /api/holdfast/acls/%2F/u?if-managed=true",
+        ),
         (spec::<TopicPermissionSpec>(fields.clone()), Value::Null, "/api/topic-permissions/%2F/u/x"),
         (spec::<PolicySpec>(fields.clone()), Value::Null, "/api/policies/%2F/a%2Fb"),
         (spec::<OperatorPolicySpec>(fields), Value::Null, "/api/operator-policies/%2F/a%2Fb"),
