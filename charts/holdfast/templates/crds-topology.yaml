@@ -1185,6 +1185,93 @@ spec:
         properties:
           spec:
             properties:
+              acls:
+                items:
+                  properties:
+                    host:
+                      maxLength: 255
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "must be '*', since hosts are not checked: restrict them with a NetworkPolicy"
+                        rule: self == '*'
+                    operation:
+                      enum:
+                      - All
+                      - Read
+                      - Write
+                      - Create
+                      - Delete
+                      - Alter
+                      - Describe
+                      - ClusterAction
+                      - DescribeConfigs
+                      - AlterConfigs
+                      - IdempotentWrite
+                      - null
+                      nullable: true
+                      type: string
+                    operations:
+                      items:
+                        enum:
+                        - All
+                        - Read
+                        - Write
+                        - Create
+                        - Delete
+                        - Alter
+                        - Describe
+                        - ClusterAction
+                        - DescribeConfigs
+                        - AlterConfigs
+                        - IdempotentWrite
+                        type: string
+                      maxItems: 20
+                      minItems: 1
+                      type: array
+                    resource:
+                      properties:
+                        name:
+                          maxLength: 255
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        patternType:
+                          enum:
+                          - literal
+                          - prefix
+                          - null
+                          nullable: true
+                          type: string
+                        type:
+                          enum:
+                          - topic
+                          - group
+                          - transactionalId
+                          - cluster
+                          type: string
+                      required:
+                      - type
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "name is required: write '*' for all"
+                        rule: self.type == 'cluster' || has(self.name)
+                    type:
+                      maxLength: 10
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "must be allow, since deny rules are not enforced: allow only what the user needs"
+                        rule: self == 'allow'
+                  required:
+                  - resource
+                  type: object
+                  x-kubernetes-validations:
+                  - message: set either operations or operation
+                    rule: has(self.operation) != has(self.operations)
+                maxItems: 900
+                nullable: true
+                type: array
               cluster:
                 properties:
                   connectionSecret:
@@ -1221,6 +1308,10 @@ spec:
                 - retain
                 type: string
               permissions:
+                default:
+                  configure: ""
+                  read: ""
+                  write: ""
                 properties:
                   configure:
                     default: ""
@@ -1265,7 +1356,6 @@ spec:
                   rule: self != '.' && self != '..'
             required:
             - cluster
-            - permissions
             - vhost
             type: object
             x-kubernetes-validations:
@@ -1393,6 +1483,106 @@ spec:
           spec:
             description: What a user of a MessageQueueCluster may do in one virtual host.
             properties:
+              acls:
+                description: |-
+                  What the user may do over Kafka, in addition. If this is set, even to an empty list, it replaces the user's
+                  ACLs in the virtual host, and Kafka's tools cannot change them.
+                items:
+                  properties:
+                    host:
+                      description: Only `*`.
+                      maxLength: 255
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "must be '*', since hosts are not checked: restrict them with a NetworkPolicy"
+                        rule: self == '*'
+                    operation:
+                      description: A single operation, instead of `operations`.
+                      enum:
+                      - All
+                      - Read
+                      - Write
+                      - Create
+                      - Delete
+                      - Alter
+                      - Describe
+                      - ClusterAction
+                      - DescribeConfigs
+                      - AlterConfigs
+                      - IdempotentWrite
+                      - null
+                      nullable: true
+                      type: string
+                    operations:
+                      description: What the user may do with it.
+                      items:
+                        enum:
+                        - All
+                        - Read
+                        - Write
+                        - Create
+                        - Delete
+                        - Alter
+                        - Describe
+                        - ClusterAction
+                        - DescribeConfigs
+                        - AlterConfigs
+                        - IdempotentWrite
+                        type: string
+                      maxItems: 20
+                      minItems: 1
+                      type: array
+                    resource:
+                      description: What the rule applies to.
+                      properties:
+                        name:
+                          description: >-
+                            A name or a prefix. The literal name `*` matches all. It has no effect for
+                            `cluster`.
+                          maxLength: 255
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        patternType:
+                          description: How `name` is matched. The default is `literal`.
+                          enum:
+                          - literal
+                          - prefix
+                          - null
+                          nullable: true
+                          type: string
+                        type:
+                          description: The kind of resource. `cluster` stands for the virtual host.
+                          enum:
+                          - topic
+                          - group
+                          - transactionalId
+                          - cluster
+                          type: string
+                      required:
+                      - type
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "name is required: write '*' for all"
+                        rule: self.type == 'cluster' || has(self.name)
+                    type:
+                      description: Only `allow`.
+                      maxLength: 10
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "must be allow, since deny rules are not enforced: allow only what the user needs"
+                        rule: self == 'allow'
+                  required:
+                  - resource
+                  type: object
+                  x-kubernetes-validations:
+                  - message: set either operations or operation
+                    rule: has(self.operation) != has(self.operations)
+                maxItems: 900
+                nullable: true
+                type: array
               cluster:
                 description: The MessageQueueCluster. It cannot change once `status.clusterUid` is set.
                 properties:
@@ -1444,6 +1634,10 @@ spec:
                 - retain
                 type: string
               permissions:
+                default:
+                  configure: ""
+                  read: ""
+                  write: ""
                 description: >-
                   Regular expressions for the names of queues and exchanges. One that is missing
                   allows nothing.
@@ -1509,7 +1703,6 @@ spec:
                   rule: self != '.' && self != '..'
             required:
             - cluster
-            - permissions
             - vhost
             type: object
             x-kubernetes-validations:
