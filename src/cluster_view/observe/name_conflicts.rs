@@ -17,7 +17,7 @@ use kube::{
 
 use super::{super::existing_and_desired_members, MemberFacts, ObservedCluster, SecretFacts};
 use crate::{
-    api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION, Reason},
+    api::v1alpha1::{LEFT_ANNOTATION, MessageQueueCluster, OPTIONAL_ANNOTATION, Reason},
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::ownership::{Ownership, controller_of, ownership_of},
     secrets::text,
@@ -69,7 +69,10 @@ impl ObservedCluster {
         let name = meta.name.clone().unwrap_or_default();
         let labels = member.map_or_else(|| names.selector(), |number| names.member_labels(number));
         let found = ownership_of(meta, &mqc.owner().unwrap_or_default(), &labels);
-        if found == Ownership::Predecessor || (found == Ownership::Own && meta.deletion_timestamp.is_some()) {
+        // No member gets the number of a former one while its claim is there, so nothing waits for that claim.
+        let has_left = meta.annotations.as_ref().is_some_and(|it| it.contains_key(LEFT_ANNOTATION));
+        let is_in_the_way = found == Ownership::Own && meta.deletion_timestamp.is_some() && !has_left;
+        if found == Ownership::Predecessor || is_in_the_way {
             self.leftovers.push(format!("{kind} {name}"));
         }
         let is_own = found == Ownership::Own;

@@ -66,6 +66,10 @@ regressions! {
     an_operator_that_is_blocked_reports_no_lost_quorum: [Settle, BlockOperator, Settle];
 
     // Invariants 6 and 7.
+    pods_are_not_refreshed_while_their_settings_cannot_be_written:
+        [Settle, WebhookDown("configmaps"), Edit("image: 'broker:3', logLevel: debug"), Settle];
+    a_new_cluster_does_not_wait_for_the_claim_of_a_former_member:
+        [Edit("storage: {storageClassName: absent}"), Run(1), HoldClaims];
     a_new_cluster_in_a_strict_mesh_forms_with_the_annotations: [InjectSidecars, Settle, INBOUND_ONLY, OUTBOUND_TOO, Settle];
     a_new_cluster_that_its_sidecars_cut_off_heals_with_a_revert: [SIDECAR];
     a_new_cluster_that_never_gets_a_quorum_is_stalled: [SIDECAR, INBOUND_ONLY];

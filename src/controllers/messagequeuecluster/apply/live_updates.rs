@@ -43,8 +43,11 @@ pub async fn apply(
         if plan.write.contains(number) && !outcome.written_members.contains(number) {
             continue;
         }
-        if let Some(config_map) = &update.config_map {
-            outcome.check(write_settings(ctx, mqc, config_map.clone()).await);
+        if let Some(config_map) = &update.config_map
+            && let Err(error) = write_settings(ctx, mqc, config_map.clone()).await
+        {
+            outcome.check(Err(error));
+            continue;
         }
         if let Some((pod, metadata)) = pod(number).zip(update.pod.clone()) {
             outcome.check(patch_metadata(&pods, pod, metadata).await);
