@@ -5,7 +5,7 @@ use crate::{
     VOLUMES,
     fake_admission::text,
     simulator::{
-        model::{Model, bytes, config_path},
+        model::{Harm, Model, bytes, config_path},
         spec_values::has_bad_value,
     },
 };
@@ -51,6 +51,8 @@ pub fn check(model: &Model, writes: &[String]) -> Checked {
         "RolledBack" => spec["rollout"]["canary"].is_object(),
         // canary.md: an alarm pauses an update, even one that would end it.
         "RolloutPaused" if spec["rollout"]["canary"].is_object() && !model.alarms().is_empty() => true,
+        // canary.md: so do members that failed the canary before it, as all do if the first image was bad.
+        "RolloutPaused" if model.members().iter().all(|it| model.visible_harm(it) == Some(Harm::Mute)) => true,
         // No node has that much, whatever the limit is.
         _ if spec["resources"]["requests"]["memory"] == "32Gi" => true,
         _ => has_bad_value(spec) || model.pods.values().any(|pod| pod.unschedulable.is_some()),

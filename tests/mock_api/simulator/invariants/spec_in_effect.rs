@@ -13,7 +13,9 @@ use crate::{
 pub fn unmet(model: &Model) -> Option<String> {
     let (spec, voters) = (&model.git.spec, &model.brokers.metadata.voters);
     if is_set(model, "hibernate") {
-        return model.pods.keys().next().map(|member| format!("{member} has a pod"));
+        // Kubernetes keeps the pod of a replaced member until its node returns.
+        let is_stranded = |member: &String| model.is_on_stopped_node(member) && !model.members().contains(member);
+        return model.pods.keys().find(|it| !is_stranded(it)).map(|member| format!("{member} has a pod"));
     }
     if Some(voters.len() as u64) != spec["members"].as_u64().or(Some(3)) && !is_set(model, "paused") {
         return Some(format!("the members are {voters:?}"));
