@@ -94,7 +94,7 @@ pub struct MessageQueueClusterStatus {
     pub decisions: Vec<Decision>,
 
     /// A digest of the last spec, without `paused`, that was completely in effect. If the current spec has another one,
-    /// changes are not in effect yet.
+    /// changes are not in effect yet. It is `none` during a rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_spec: Option<String>,
 

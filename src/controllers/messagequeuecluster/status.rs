@@ -279,7 +279,14 @@ pub fn next(
         inputs.waking &= inputs.stuck_since.is_none();
         status.progress = Some(progress);
     }
-    status.applied_spec = if conditions::is_in_effect(&inputs) { Some(asked_for) } else { in_effect };
+    status.applied_spec = if conditions::is_in_effect(&inputs) {
+        Some(asked_for)
+    } else if changed && plan.updating_member.is_some() {
+        // Members are leaving the earlier spec, so a revert to it is a change too.
+        Some(rollout_progress::BETWEEN_SPECS.into())
+    } else {
+        in_effect
+    };
     let mut verdicts = conditions::all(&inputs);
     verdicts.extend(ignored_fields::condition(&mqc.spec));
     verdicts.extend(cluster.and_then(|cluster| paused_shovel_federation::paused(mqc, cluster, observed, outcome)));

@@ -61,6 +61,10 @@ regressions! {
         [REPAIRS, Edit("storage: {deletionPolicy: Delete}"), Settle, HoldClaims, Replace(1), Settle, BreakDisk(0), Settle];
 
     // Invariant 5.
+    a_revert_that_cannot_roll_out_does_not_count_as_applied:
+        [CERTIFICATE, Settle, UPGRADE, Run(3), Revert, BreakSecret(SecretFault::Deleted), Settle];
+    a_change_that_stalls_before_the_first_ready_does_not_count_as_applied:
+        [CERTIFICATE, Run(3), UPGRADE, BreakSecret(SecretFault::Deleted), Settle];
     a_cordon_holds_back_no_requested_replacement: [Settle, Cordon(0), Replace(1), Settle];
     an_expired_certificate_is_reported: [CERTIFICATE, BreakSecret(SecretFault::Expired), Settle];
     an_operator_that_is_blocked_reports_no_lost_quorum: [Settle, BlockOperator, Settle];

@@ -43,11 +43,14 @@ fn without(given: Value, default: &Value) -> Value {
     Value::Object(given.into_iter().filter_map(differs).collect::<Map<_, _>>())
 }
 
+/// Stands for the digest while members have parts of different specs.
+pub const BETWEEN_SPECS: &str = "none";
+
 /// The digest of the last spec that was in effect. Earlier versions of the operator recorded none. The present spec
-/// then counts as in effect if the cluster was Ready, or is bootstrapped and no longer on its way to that spec.
+/// then counts as in effect if the cluster was Ready, or is bootstrapped and neither on its way to that spec nor stalled.
 pub fn in_effect(mqc: &MessageQueueCluster, before: &MessageQueueClusterStatus) -> Option<String> {
     let known = before.applied_spec.clone();
-    let has_formed = before.was_bootstrapped() && before.progress.is_none();
+    let has_formed = before.was_bootstrapped() && before.progress.is_none() && !before.is(ConditionType::Stalled);
     known.or_else(|| (before.is(ConditionType::Ready) || has_formed).then(|| digest(&mqc.spec)))
 }
 
