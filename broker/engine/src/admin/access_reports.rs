@@ -2,6 +2,7 @@
 
 use holdfast_access::{Gate, Identity, LoopbackUsers, Operation, Resource};
 use holdfast_machines::meta::{CANARY_VHOST, Limits, MetaMachine, NewUser};
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::{AccessReport, Caller, NameSelector, PermissionRecord, VhostReport};
 
@@ -49,10 +50,12 @@ fn without_permissions(meta: &MetaMachine, users: &NameSelector, vhosts: &NameSe
             is_protected_from_deletion: meta.is_protected_from_deletion(name),
         });
     let limits = users.iter().map(|name| ((*name).to_owned(), meta.user_limits(name)));
+    let managed = users.iter().filter(|name| meta.is_managed_user(name)).map(|name| (*name).to_owned());
     AccessReport {
         users: users.iter().filter_map(|name| user(meta, name)).collect(),
         vhosts: vhosts.collect(),
         user_limits: limits.filter(|(_, limits)| *limits != Limits::default()).collect(),
+        managed_users: (meta.version() >= MachineVersion::KAFKA_ACLS).then(|| managed.collect()),
         loopback_users: LoopbackUsers::of(meta),
         ..AccessReport::default()
     }

@@ -23,7 +23,7 @@ use crate::admin::scatter_gather::{
 use crate::admin::super_streams_and_topics::{create_super_stream, delete_super_stream, put_topic};
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientsReport, ExchangeDetail, GlobalParametersReport, ImportedObject,
-    ManagementAction, ManagementReply, PermissionRecord, Vhosts, access_reports,
+    ManagementAction, ManagementReply, PermissionRecord, Vhosts, access_reports, kafka_acls,
 };
 use crate::api::refused;
 use crate::clients::topology::declare_limits::{
@@ -105,6 +105,10 @@ impl Member {
             ManagementAction::Access => return now(ManagementReply::Access(access_report(self.cluster.metadata()))),
             ManagementAction::AccessOf { users, vhosts } => {
                 return now(ManagementReply::Access(access_of(&users, &vhosts, self.cluster.metadata())));
+            }
+            ManagementAction::Acls { users, vhosts, only_managed } => {
+                let records = self.cluster.metadata().map(|meta| kafka_acls::list(&users, &vhosts, only_managed, meta));
+                return now(ManagementReply::Acls(records.unwrap_or_default()));
             }
             ManagementAction::May { user, vhost, operation, kind, name } => {
                 let resource = match kind {
@@ -343,6 +347,9 @@ impl Member {
             }
             action => access_command(self.cluster.metadata(), action)?,
         };
+        if let Some(meta) = self.cluster.metadata() {
+            kafka_acls::warn_of_patterns(&command, meta, &mut self.cx);
+        }
         self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
         Ok(None)
     }
@@ -392,6 +399,7 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
         ManagementAction::SetTopicConfig { vhost, name, config } => {
             super::super_streams_and_topics::set_topic_config(meta, &vhost, &name, config)
         }
+        ManagementAction::ChangeKafkaAccess(command) => kafka_acls::command(command, meta),
         ManagementAction::PutVhost { name } if name.is_empty() || name.len() > MAX_NAME_BYTES => {
             Err(bad(format!("the name of a vhost has 1 to {MAX_NAME_BYTES} bytes")))
         }

@@ -15,7 +15,7 @@
 //! queue of this member's canary. `memory_by_tenant` reports memory by owner, and frees it. `pause_and_inspect_queue`
 //! pauses and inspects a queue. `storable_password_hashes` checks what is stored of a password.
 //! `authorize_queue_access` looks up a queue and checks the user's permission. `message_flow_report` reports the paths
-//! from publishers to consumers, and `login_counts` a member's logins.
+//! from publishers to consumers, and `login_counts` a member's logins. `kafka_acls` lists and changes ACLs.
 
 mod access_reports;
 mod authorize_queue_access;
@@ -23,6 +23,7 @@ mod browse_stream;
 mod canary_queues;
 mod conditional_delete;
 mod import_dry_run;
+mod kafka_acls;
 mod last_known_member_stats;
 mod list_runtime_parameters;
 mod login_counts;
@@ -45,6 +46,7 @@ mod super_streams_and_topics;
 mod zone_risk_text;
 mod zone_risks;
 
+pub use crate::api::AclRecord;
 pub use crate::api::{
     AccessReport, AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, Alarm, Caller, ClientsReport,
     ExchangeDetail, ExpectedMember, Failover, GlobalParametersReport, GroupReport, Health, ImportedObject, KnownMember,

@@ -39,6 +39,7 @@ impl ManagementAction {
             Self::Access
             | Self::AccessOf { users: NameSelector::All, .. }
             | Self::AccessOf { vhosts: NameSelector::All, .. }
+            | Self::Acls { vhosts: NameSelector::All, .. }
             | Self::Exchanges { .. }
             | Self::Bindings { .. }
             | Self::Holdings

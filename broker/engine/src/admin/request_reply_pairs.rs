@@ -134,6 +134,8 @@ pub mod manage {
         Caller { user: Identity, vhosts: NameSelector } -> admin::Caller: ManagementReply::Caller(caller) => caller;
         Access -> admin::AccessReport: ManagementReply::Access(report) => report;
         AccessOf { users: NameSelector, vhosts: NameSelector } -> admin::AccessReport: ManagementReply::Access(report) => report;
+        Acls { users: NameSelector, vhosts: NameSelector, only_managed: bool } -> Vec<admin::AclRecord>:
+            ManagementReply::Acls(records) => records;
         May { user: Identity, vhost: String, operation: Operation, kind: ObjectKind, name: String } -> bool:
             ManagementReply::May(may) => may;
         CopyMetadata -> Box<admin::MetadataCopy>: ManagementReply::Metadata(copy) => copy;

@@ -33,6 +33,7 @@ pub(super) fn checked(mut user: NewUser, meta: Option<&MetaMachine>) -> Result<N
         (password.is_of_mosquitto(), MachineVersion::MOSQUITTO_USERS, "hashes of Mosquitto"),
         (user.tags.iter().any(|tag| tag == MQTT_ONLY_TAG), MachineVersion::MOSQUITTO_USERS, "the tag mqtt-only"),
         (!password.verifiers.is_empty(), MachineVersion::SCRAM, "SCRAM verifiers"),
+        (password.verifier_as_hash().is_some(), MachineVersion::KAFKA_ACLS, "passwords that were set over Kafka"),
     ];
     if let Some((.., what)) = needs.into_iter().find(|(has_it, since, _)| *has_it && version < *since) {
         let error = format!("{what} can be used once all members run this release");

@@ -9,8 +9,9 @@ use holdfast_machines::Machine;
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, MessageRef, QueueId, SessionId};
 use holdfast_machines::meta::{
-    Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewSuperStream,
-    NewUser, ParameterName, QueueInfo, StreamRules, TopicPermission, TopicSettings, Vhost, VhostDetails,
+    AclSet, Binding, Component, Destination, ExchangeInfo, KafkaAccessCommand, Limits, LinkCommand, LinkParameter,
+    MetaMachine, NewSuperStream, NewUser, ParameterName, QueueInfo, StreamRules, TopicPermission, TopicSettings, Vhost,
+    VhostDetails,
 };
 
 use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
@@ -36,6 +37,13 @@ pub enum ManagementAction {
         users: NameSelector,
         vhosts: NameSelector,
     },
+    /// Returns the Kafka ACLs of these users, who need not exist.
+    Acls {
+        users: NameSelector,
+        vhosts: NameSelector,
+        only_managed: bool,
+    },
+    ChangeKafkaAccess(KafkaAccessCommand),
     /// Asks all members who holds what.
     Holdings,
     /// Without a user, for the whole virtual host.
@@ -403,6 +411,7 @@ pub enum ManagementReply {
     Caller(Caller),
     Archive(Option<Box<ArchiveStatus>>),
     Access(AccessReport),
+    Acls(Vec<AclRecord>),
     May(bool),
     /// Each with the name of its member.
     Holdings(Vec<(String, OwnerMemoryUsage)>),
@@ -510,6 +519,18 @@ pub struct AccessReport {
     /// The users that have limits, each with its limits.
     pub user_limits: Vec<(String, Limits)>,
     pub loopback_users: Option<LoopbackUsers>,
+    /// Those of `users` that the operator manages. `None` until the cluster can record that.
+    pub managed_users: Option<BTreeSet<String>>,
+}
+
+/// The Kafka ACLs of a user in a virtual host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AclRecord {
+    pub vhost: String,
+    pub user: String,
+    pub acls: AclSet,
+    /// By the operator.
+    pub is_managed: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -36,9 +36,9 @@ pub use holdfast_machines::queue::StreamStart;
 pub use stream_management_types::{StreamChange, StreamPage, StreamPageMessage};
 
 pub use management::{
-    AccessReport, Caller, ClientsReport, DesiredTopic, ExchangeDetail, GlobalParametersReport, ImportedObject,
-    ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy, NameSelector, OwnQueue,
-    PermissionRecord, QueueDetail, QueueName, VhostReport, VhostTotals, Vhosts,
+    AccessReport, AclRecord, Caller, ClientsReport, DesiredTopic, ExchangeDetail, GlobalParametersReport,
+    ImportedObject, ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy, NameSelector,
+    OwnQueue, PermissionRecord, QueueDetail, QueueName, VhostReport, VhostTotals, Vhosts,
 };
 
 /// A user with a hashed password (PHC string).

@@ -13,7 +13,7 @@ use holdfast_admin_types::LostProgress;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{
-    LinkCommand, MetaCommand, MetaMachine, ParameterName, Placement, QueueType, TopicPermission,
+    KafkaAccessCommand, LinkCommand, MetaCommand, MetaMachine, ParameterName, Placement, QueueType, TopicPermission,
 };
 use holdfast_machines::queue::{LostBatch, QueueCommand, QueueReply, RestoredChunk, RestoredDeadLetter};
 use holdfast_machines::{Machine, MachineVersion};
@@ -215,6 +215,17 @@ impl InPlaceRestore<'_> {
                     _ => return Ok(Some(AdminReply::Done)),
                 }
             }
+            RestoreStep::Acls { target, user, acls } => match incomplete(self.cluster, &target)? {
+                Some(meta) if meta.version() < MachineVersion::KAFKA_ACLS => {
+                    let error = "ACLs can be restored once all members run this release";
+                    return Err(refused(AdminErrorKind::Conflict, error, "finish the upgrade first"));
+                }
+                Some(meta) if meta.user(&user).is_some() && meta.acls_of(&user, &target.vhost).is_none() => {
+                    let command = KafkaAccessCommand::ReplaceAcls { vhost: target.vhost, user, acls, is_managed: None };
+                    MetaCommand::KafkaAccess { command }
+                }
+                _ => return Ok(Some(AdminReply::Done)),
+            },
             RestoreStep::Limits { target, limits } => match incomplete(self.cluster, &target)? {
                 Some(meta) => {
                     check_quotas(&limits, meta.version())?;

@@ -19,6 +19,7 @@ use holdfast_machines::meta::MetaReply;
 use holdfast_machines::queue::QueueReply;
 use holdfast_machines::time::{Duration, Instant};
 
+use super::access_requests::PendingAccessRequest;
 use super::batch_size_limits::{limits_of, max_received_bytes};
 use super::close_on_memory_pressure::UnreadBacklog;
 use super::close_reason::CloseReason;
@@ -77,6 +78,7 @@ enum State {
     Listing(PendingListOffsets),
     Sizes(PendingDescribeLogDirs),
     AboutTopics(Box<PendingTopicRequest>),
+    AboutAccess(Box<PendingAccessRequest>),
     Forwarded(Box<ForwardedRequest>),
     Introducing(Box<TxnCoordinatorLookup>),
     Describing(PendingDescribeProducers),
@@ -125,6 +127,7 @@ impl Slot {
             State::Producing(_) => self.header.elements * ELEMENT_BYTES,
             State::Sizes(sizes) => self.bytes + sizes.bytes(),
             State::AboutTopics(about) => self.bytes + about.bytes(),
+            State::AboutAccess(about) => self.bytes + about.bytes(),
             State::Forwarded(forwarded) => self.bytes + forwarded.bytes,
             _ => self.bytes,
         }
@@ -290,8 +293,16 @@ impl Connection {
     }
 
     pub(super) fn topic_changed(&mut self, item: usize, reply: MetaReply) {
-        if let Some(Slot { state: State::AboutTopics(about), .. }) = self.slots.front_mut() {
-            about.replied(item, reply);
+        match self.slots.front_mut().map(|slot| &mut slot.state) {
+            Some(State::AboutTopics(about)) => about.replied(item, reply),
+            Some(State::AboutAccess(about)) => about.replied(reply),
+            _ => {}
+        }
+    }
+
+    fn audit_unfinished(&mut self, context: &mut RequestContext<'_>) {
+        if let Some(Slot { state: State::AboutAccess(about), .. }) = self.slots.front_mut() {
+            about.abandon(context);
         }
     }
 
@@ -299,11 +310,14 @@ impl Connection {
     pub(super) fn pump(&mut self, event: Option<RawConnectionEvent>, context: &mut RequestContext<'_>) {
         if let Err(why) = self.go_on(event, context) {
             self.close(&why, context);
+        } else if self.is_over(context.cx.now) {
+            self.audit_unfinished(context);
         }
         self.recharge(context.conn, context.shared, context.clients, context.cx.now);
     }
 
     pub(super) fn close(&mut self, why: &CloseReason, context: &mut RequestContext<'_>) {
+        self.audit_unfinished(context);
         (self.frames, self.slots, self.interest, self.refused, self.readers, self.pattern) = Default::default();
         context.shared.queries.forget_those_of(context.conn);
         context.clients.streams.end_cursors_of(context.conn);
@@ -454,6 +468,9 @@ impl Connection {
     }
 
     fn start(&mut self, header: &Header, request: Request, arrived_ms: u64, context: &mut RequestContext<'_>) -> State {
+        if let Some(about) = PendingAccessRequest::begin(&request, context) {
+            return State::AboutAccess(about.into());
+        }
         match request {
             Request::InitProducerId(_) if groups_of(&request).is_none() => {
                 State::Ready(Response::InitProducerId(producer_id(context.cx.rng.next_u64())).into())
@@ -522,6 +539,7 @@ impl Connection {
                 None
             }
             State::AboutTopics(about) => about.poll(header, &self.login.client.address, context),
+            State::AboutAccess(about) => about.poll(context),
             State::Introducing(_) if self.gone_at.is_some() => return Ok(self.slots.pop_front().is_some()),
             State::Introducing(introduction) => introduction.poll(context),
             State::Describing(describing) => describing.poll(context),

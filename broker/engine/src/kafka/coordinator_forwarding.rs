@@ -183,7 +183,10 @@ impl ForwardedRequest {
         if let Response::ConsumerGroupHeartbeat(_) = response {
             *pattern = subscribed;
         }
-        context.viewing(|view| self.access.filter(&mut response, view))?;
+        context.viewing(|view| {
+            self.access.filter(&mut response, view);
+            view.add_authorized_operations(&self.request, &mut response);
+        })?;
         Some(response)
     }
 }

@@ -42,6 +42,8 @@ impl TxnCoordinatorLookup {
         context: &mut RequestContext<'_>,
     ) -> Option<Self> {
         let empty = AddPartitionsToTxnRequest { id: found_id(request, response)?.clone(), ..Default::default() };
+        // A client that may only describe the id is no producer.
+        context.viewing(|view| view.admit_transactional_id(&empty.id))?.ok()?;
         let forwarded = ForwardedRequest::begin(Request::AddPartitionsToTxn(empty), arrived_ms, peer, context);
         Some(Self { forwarded, response: response.clone() })
     }

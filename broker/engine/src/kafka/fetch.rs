@@ -93,6 +93,8 @@ pub(super) struct Fetch {
     size: Size,
     min_bytes: usize,
     began: Instant,
+    /// The index of the metadata by which its partitions were admitted.
+    admitted_at: u64,
     until: Instant,
 }
 
@@ -324,6 +326,7 @@ impl Fetch {
             size: Size { bytes: 0, max: remaining.min(request.max_bytes.max(0) as usize) },
             min_bytes: request.min_bytes.max(0) as usize,
             began: now,
+            admitted_at: context.cluster.freshness.applied(),
             until: now + Duration::from_millis(request.max_wait_ms.clamp(0, MAX_WAIT_MS) as u64),
         }
     }
@@ -361,7 +364,15 @@ impl Fetch {
     }
 
     fn finish(&mut self, readers: &Readers, context: &mut RequestContext<'_>) -> Response {
-        let topics = map_partitions(std::mem::take(&mut self.topics), |_, part| part.finish(readers, context));
+        // A fetch that has waited must not get the records that were produced after a revocation.
+        let may_be_revoked =
+            self.admitted_at != context.cluster.freshness.applied() && context.user.identity.stored_name().is_some();
+        let topics = map_partitions(std::mem::take(&mut self.topics), |topic, mut part| {
+            if may_be_revoked && context.partition::<FetchRequest>(topic, part.index).is_err_and(Code::is_denial) {
+                part.stream = part.stream.and(Err(Code::TOPIC_AUTHORIZATION_FAILED));
+            }
+            part.finish(readers, context)
+        });
         let response = FetchResponse { code: self.code, ..Default::default() };
         if self.ids.is_empty() {
             return Response::Fetch(FetchResponse { topics, ..response });

@@ -102,7 +102,13 @@ pub(super) fn may_start(request: &Request, pattern: Option<&String>, context: &m
         | Request::IncrementalAlterConfigs(_)
         | Request::AlterPartitionReassignments(_)
         | Request::ListPartitionReassignments(_)
-        | Request::DescribeAcls(_) => {}
+        | Request::DescribeClientQuotas(_) => {}
+        // These depend on the user's tags.
+        Request::DescribeAcls(_)
+        | Request::CreateAcls(_)
+        | Request::DeleteAcls(_)
+        | Request::DescribeUserScramCredentials(_)
+        | Request::AlterUserScramCredentials(_) => {}
         // These need no login.
         Request::ApiVersions(_) | Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => {}
     })
@@ -120,11 +126,20 @@ pub(super) fn may_respond(header: &Header, request: &Request, own: &Address, con
 
 /// Only the response to such a request has the names to check. If one was undecided, the request is made again.
 pub(super) fn must_repeat(request: &Request, context: &mut RequestContext<'_>) -> bool {
-    use Request::{DescribeTransactions, ListGroups, ListTransactions, OffsetFetch};
-    matches!(request, ListGroups(_) | OffsetFetch(_) | ListTransactions(_) | DescribeTransactions(_))
-        && context
-            .user
-            .identity
-            .delegation()
-            .is_some_and(|it| http_authorization::send_authorization_queries(context.conn, it, context.cx))
+    use Request::{
+        ConsumerGroupDescribe, DescribeGroups, DescribeTransactions, ListGroups, ListTransactions, OffsetFetch,
+    };
+    matches!(
+        request,
+        ListGroups(_)
+            | OffsetFetch(_)
+            | ListTransactions(_)
+            | DescribeTransactions(_)
+            | DescribeGroups(_)
+            | ConsumerGroupDescribe(_)
+    ) && context
+        .user
+        .identity
+        .delegation()
+        .is_some_and(|it| http_authorization::send_authorization_queries(context.conn, it, context.cx))
 }

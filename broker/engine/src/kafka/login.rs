@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_access::scram::{Algorithm, Challenge, ClientFirst};
-use holdfast_access::{Candidates, Gate, Identity, LoginName, LoginRefusal, MQTT_ONLY_TAG};
+use holdfast_access::{Candidates, Gate, Identity, KafkaLogin, LoginName, LoginRefusal, MQTT_ONLY_TAG};
 use holdfast_amqp_codec::ShortStr;
 use holdfast_kafka::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use holdfast_kafka::supported_apis::{Header, Request, Response};
@@ -166,6 +166,10 @@ impl Login {
 
     fn begin(&mut self, awaited: Awaited, presented: PresentedLogin, context: &mut RequestContext<'_>) {
         (self.step, self.until) = (Step::InProgress(awaited), context.cx.now + context.cx.config.login_timeout);
+        self.user.login = match presented.credential {
+            LoginCredential::Anonymous => KafkaLogin::Anonymous,
+            _ => KafkaLogin::Authenticated,
+        };
         let Clients { logins, connections, .. } = context.clients;
         logins.authenticate(context.conn, presented, connections, context.cluster, context.cx);
     }
@@ -304,6 +308,9 @@ impl Login {
         let Clients { logins, connections, .. } = context.clients;
         self.user.identity = new;
         if self.user.vhost.is_empty() {
+            if let Some(endpoint) = connections.endpoint_mut(context.conn) {
+                endpoint.uses_acls = true;
+            }
             logins.open_vhost(context.conn, &self.vhost, connections, context.cluster, context.cx);
             return Ok(());
         }
@@ -319,7 +326,7 @@ impl Login {
     fn may_enter(&self, context: &RequestContext<'_>) -> bool {
         let meta = context.cluster.metadata().filter(|meta| meta.vhost(&self.vhost).is_some());
         meta.is_some_and(|meta| {
-            Gate::new(meta, &self.user.identity, &self.vhost).enter().is_ok()
+            Gate::new(meta, &self.user.identity, &self.vhost).over_kafka(self.user.login).enter().is_ok()
                 && !self.user.identity.has_tag(meta, MQTT_ONLY_TAG)
         })
     }

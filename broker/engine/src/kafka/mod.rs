@@ -20,6 +20,7 @@
 //! | `fetch`, `list_offsets`, `describe_log_dirs` | Fetch; ListOffsets; DescribeLogDirs |
 //! | `fetch_filler` | what moves a consumer to an end that has no record before it |
 //! | `topic_requests` | the requests that read or change the metadata |
+//! | `access_requests` | the requests about ACLs and SCRAM credentials |
 //! | `coordinator_forwarding`, `pending_queries` | the requests for the coordinator; what a gateway asks leaders |
 //! | `peer_query_handler`, `coordinator` | a leader's answers; the coordinators that run here |
 //! | `consumer_lag` | the offsets of groups, at the leaders of their partitions |
@@ -29,6 +30,7 @@
 //! | `cluster_memory_per_user`, `memory_usage_per_user`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
 //! | `soft_memory_limit`, `per_user_throttle` | a memory account that may overshoot; work that is paced for each user |
 
+mod access_requests;
 mod batch_size_limits;
 mod close_on_memory_pressure;
 mod close_reason;

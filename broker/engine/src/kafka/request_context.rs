@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_access::{Gate, Identity, Permitted};
+use holdfast_access::{Gate, Identity, KafkaLogin, Permitted};
 use holdfast_kafka::Code;
 use holdfast_kafka::audit::{Event, abridged};
 use holdfast_kafka::topics::{Catalog, View};
@@ -53,6 +53,7 @@ impl KafkaShared {
 #[derive(Clone, Default)]
 pub(super) struct User {
     pub identity: Arc<Identity>,
+    pub login: KafkaLogin,
     pub vhost: Arc<str>,
     /// Who is charged. It is empty before the login.
     pub holder: Holder,
@@ -73,7 +74,7 @@ impl RequestContext<'_> {
     /// `None` without metadata.
     pub(super) fn viewing<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> Option<T> {
         let (meta, vhost) = (self.cluster.metadata()?, &*self.user.vhost);
-        let gate = Gate::new(meta, &self.user.identity, vhost);
+        let gate = Gate::new(meta, &self.user.identity, vhost).over_kafka(self.user.login);
         Some(look(&View { meta, vhost, catalog: &self.shared.catalog, gate, defaults: &self.cx.config.topic_defaults }))
     }
 

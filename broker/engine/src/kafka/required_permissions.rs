@@ -35,5 +35,5 @@ impl PartitionRequest for DescribeLogDirsRequest {
 }
 
 impl PartitionRequest for DeleteRecordsRequest {
-    const OPERATION: Operation = Operation::Alter;
+    const OPERATION: Operation = Operation::Delete;
 }

@@ -408,7 +408,14 @@ const A_CALLER_IS_A_TYPE: &[Reserved] = &[
 
 const ONE_GATE: &[Reserved] = &[
     Reserved {
-        code: &["meta.may(", "meta.may_enter(", ".may_use_topic(", ".may_use_all_topics(", "scopes.may("],
+        code: &[
+            "meta.may(",
+            "meta.may_enter(",
+            ".may_use_topic(",
+            ".may_use_all_topics(",
+            "scopes.may(",
+            ".acls_in_effect(",
+        ],
         within: "",
         only_in: &["state/access/", "state/machines/"],
         instead: "ask the `Gate`",

@@ -115,6 +115,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(users::vhosts_users_permissions::router())
         .merge(users::authentication_routes::router())
         .merge(users::deletion_protection::router())
+        .merge(users::kafka_acls::router())
         .merge(users::limits_and_topic_permissions::router())
         .merge(settings::policies::router())
         .merge(topology::exchanges::router())

@@ -22,7 +22,7 @@ const MAX_FAILURES: usize = 1_000;
 #[derive(Debug, PartialEq, Eq)]
 pub struct Event {
     pub action: &'static str,
-    /// The name of a topic, or the id of a group.
+    /// The name of a topic or a user, or the id of a group.
     pub object: String,
     /// What the client was told. [`Code::NONE`] is a change that was made.
     pub code: Code,
@@ -214,6 +214,12 @@ pub fn of_response(response: &Response) -> Vec<Event> {
         | Response::DescribeGroups(_)
         | Response::ConsumerGroupHeartbeat(_)
         | Response::ConsumerGroupDescribe(_) => Vec::new(),
+        // Their `AccessPlan` has these.
+        Response::DescribeAcls(_)
+        | Response::CreateAcls(_)
+        | Response::DeleteAcls(_)
+        | Response::DescribeUserScramCredentials(_)
+        | Response::AlterUserScramCredentials(_) => Vec::new(),
         // These need no permission. A login has its own record.
         Response::ListGroups(_)
         | Response::DescribeLogDirs(_)
@@ -222,7 +228,7 @@ pub fn of_response(response: &Response) -> Vec<Event> {
         | Response::SaslAuthenticate(_)
         | Response::ApiVersions(_)
         | Response::ListTransactions(_)
-        | Response::DescribeAcls(_)
+        | Response::DescribeClientQuotas(_)
         | Response::DescribeCluster(_) => Vec::new(),
     }
 }

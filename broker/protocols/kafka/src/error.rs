@@ -62,6 +62,9 @@ impl Code {
     pub const INVALID_RECORD: Code = Code(87);
     pub const UNSTABLE_OFFSET_COMMIT: Code = Code(88);
     pub const PRODUCER_FENCED: Code = Code(90);
+    pub const RESOURCE_NOT_FOUND: Code = Code(91);
+    pub const DUPLICATE_RESOURCE: Code = Code(92);
+    pub const UNACCEPTABLE_CREDENTIAL: Code = Code(93);
     pub const UNKNOWN_TOPIC_ID: Code = Code(100);
     pub const TRANSACTIONAL_ID_NOT_FOUND: Code = Code(105);
     pub const FENCED_MEMBER_EPOCH: Code = Code(110);

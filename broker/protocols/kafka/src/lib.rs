@@ -35,7 +35,7 @@
 //! | record batch | one stored message that covers several offsets |
 //! | record | for AMQP consumers, a message whose routing key is the record's key |
 //! | consumer groups, committed offsets, transactional ids | replicated records of the virtual host |
-//! | ACLs | the configure, write and read permissions, on the names of topics and groups |
+//! | ACLs | rows of a user in the virtual host, besides its configure, write and read permissions |
 //!
 //! # Files
 //! | module | holds |
@@ -46,9 +46,11 @@
 //! | `records` | record batches: checks, compression, conversion to and from AMQP |
 //! | `topics` | streams as topics; the requests that describe and change them |
 //! | `groups` | the coordinator of consumer groups and transactions |
+//! | `access` | the requests about ACLs and SCRAM credentials; authorized operations |
 //! | `audit` | what a response means for the audit log |
 //! | `cleaner` | log compaction |
 
+pub mod access;
 pub mod audit;
 pub mod cleaner;
 pub mod codec;

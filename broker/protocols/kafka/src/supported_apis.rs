@@ -27,6 +27,8 @@ const ABOUT_TRANSACTIONS: [i16; 8] = [24, 25, 26, 27, 28, 61, 65, 66];
 const PRODUCE_WITHOUT_TRANSACTIONS: i16 = 9;
 /// The next one is advertised from [`MachineVersion::FETCH_BY_ID`] on.
 const FETCH_BY_NAME: i16 = 12;
+/// These are advertised from [`MachineVersion::KAFKA_ACLS`] on.
+const ABOUT_ACCESS: [i16; 5] = [30, 31, 48, 50, 51];
 /// Only Produce requests may be larger. The others are decoded and answered within one round.
 const MAX_OTHER_BYTES: usize = 8 << 20;
 
@@ -100,6 +102,8 @@ apis! {
     27 WriteTxnMarkers [1, 1, 1] WriteTxnMarkersRequest WriteTxnMarkersResponse
     28 TxnOffsetCommit [0, 5, 3] TxnOffsetCommitRequest TxnPartitionsResponse
     29 DescribeAcls [1, 3, 2] DescribeAclsRequest DescribeAclsResponse
+    30 CreateAcls [1, 3, 2] CreateAclsRequest CreateAclsResponse
+    31 DeleteAcls [1, 3, 2] DeleteAclsRequest DeleteAclsResponse
     32 DescribeConfigs [1, 4, 4] DescribeConfigsRequest DescribeConfigsResponse
     33 AlterConfigs [0, 2, 2] AlterConfigsRequest AlterConfigsResponse
     35 DescribeLogDirs [0, 4, 2] DescribeLogDirsRequest DescribeLogDirsResponse
@@ -110,6 +114,9 @@ apis! {
     45 AlterPartitionReassignments [0, 1, 0] ReassignRequest ReassignResponse
     46 ListPartitionReassignments [0, 0, 0] ListReassignmentsRequest ListReassignmentsResponse
     47 OffsetDelete [0, 0, NEVER] OffsetDeleteRequest OffsetDeleteResponse
+    48 DescribeClientQuotas [0, 1, 1] DescribeQuotasRequest DescribeQuotasResponse
+    50 DescribeUserScramCredentials [0, 0, 0] DescribeCredentialsRequest DescribeCredentialsResponse
+    51 AlterUserScramCredentials [0, 0, 0] AlterCredentialsRequest AlterCredentialsResponse
     60 DescribeCluster [0, 1, 0] DescribeClusterRequest DescribeClusterResponse
     61 DescribeProducers [0, 0, 0] DescribeProducersRequest DescribeProducersResponse
     65 DescribeTransactions [0, 0, 0] DescribeTransactionsRequest DescribeTransactionsResponse
@@ -170,6 +177,7 @@ impl Header {
         let has_transactions = cluster >= MachineVersion::TRANSACTIONS;
         let offered = |Api { range, .. }: &Api| match range.key {
             FETCH if cluster < MachineVersion::FETCH_BY_ID => Some(ApiRange { highest: FETCH_BY_NAME, ..*range }),
+            key if cluster < MachineVersion::KAFKA_ACLS && ABOUT_ACCESS.contains(&key) => None,
             _ if has_transactions => Some(range.clone()),
             PRODUCE => Some(ApiRange { highest: PRODUCE_WITHOUT_TRANSACTIONS, ..*range }),
             key => (!ABOUT_TRANSACTIONS.contains(&key)).then(|| range.clone()),

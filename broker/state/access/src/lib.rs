@@ -9,6 +9,7 @@ mod gate;
 mod http_authorization;
 mod identity;
 mod identity_mapping_error;
+mod ineffective_revocation;
 mod jwks;
 mod jwt;
 mod jwt_claims;
@@ -22,13 +23,14 @@ pub mod scram;
 mod vhost_in_username;
 
 pub use external_users::belongs_to_provider;
-pub use gate::{AuditLog, Denial, DenialReason, Gate, Operation, Permit, Permitted, Resource, Role};
+pub use gate::{AuditLog, Denial, DenialReason, Gate, KafkaLogin, Operation, Permit, Permitted, Resource, Role};
 pub use http_authorization::{
     AccessDecision, AccessQuery, AccessSubject, AuthorizationRequest, AuthorizationResponse, Decision, Delegation,
     ObjectKind, RequestedAccess,
 };
 pub use identity::{Identity, PermissionSource, Source};
 pub use identity_mapping_error::IdentityError;
+pub use ineffective_revocation::IneffectiveRevocation;
 pub use jwks::{KeySet, KeySetError};
 pub use jwt::{MAX_TOKEN_BYTES, Token, TokenError};
 pub use jwt_claims::{ScopeRules, TokenRules, excerpt};

@@ -37,7 +37,8 @@ impl<'a> LoginName<'a> {
             splits.map(|at| Self { vhost: if at == 0 { default_vhost } else { &sent[..at] }, user: &sent[at + 1..] });
         let whole = Self { vhost: default_vhost, user: sent };
         let has_vhost = |name: &Self| meta.vhost(name.vhost).is_some();
-        let is_stored = |name: &Self| meta.may_enter(name.user, name.vhost);
+        let is_stored =
+            |name: &Self| meta.may_enter(name.user, name.vhost) || meta.acls_in_effect(name.user, name.vhost).is_some();
         let mut readings = [self].into_iter().chain(splits);
         let found = match candidates {
             Candidates::StoredUsers => readings.chain([whole]).find(is_stored),

@@ -8,7 +8,9 @@
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::field_table::Arguments;
 use crate::ids::QueueId;
-use crate::meta::{Component, Limits, LinkParameter, StreamOrigin, StreamRestoreCommand, TopicPermission, Vhost};
+use crate::meta::{
+    AclSet, Component, Limits, LinkParameter, StreamOrigin, StreamRestoreCommand, TopicPermission, Vhost,
+};
 use crate::queue::{RestoredChunk, RestoredDeadLetter, StreamOutline};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -93,6 +95,8 @@ pub enum RestoreStep {
     Link { target: RestoreTarget, component: Component, name: String, parameter: LinkParameter },
     /// Adds a topic permission to a virtual host that is not complete yet, if its user exists.
     TopicPermission { target: RestoreTarget, permission: TopicPermission },
+    /// The same for a user's Kafka ACLs.
+    Acls { target: RestoreTarget, user: String, acls: AclSet },
     /// Sets the limits of a virtual host that is not complete yet.
     Limits { target: RestoreTarget, limits: Limits },
     /// Begins, continues or completes the restore of a topic, of a stream, or of the streams of a virtual host.
@@ -147,6 +151,7 @@ codec_enum!(RestoreStep, "restore step" {
     17 => MessagesInTransit { target, first, messages, letters },
     18 => Receipts { target, source, numbers },
     19 => CompleteStreamFrom { target, outline, origin, gap },
+    20 => Acls { target, user, acls },
 });
 
 /// Format version, the first byte of each encoded step. Other versions are refused.

@@ -123,6 +123,8 @@ impl MachineVersion {
     pub const KAFKA_TOOLS: MachineVersion = MachineVersion(11);
     /// Adds [`crate::meta::TopicCommand::Repair`]. Freeing a user's queues spares the partitions of others' topics.
     pub const WHOLE_TOPICS: MachineVersion = MachineVersion(13);
+    /// Adds [`crate::meta::KafkaAccessCommand`], and passwords whose hash is a SCRAM verifier.
+    pub const KAFKA_ACLS: MachineVersion = MachineVersion(13);
     /// Members can unpack and compact Kafka batches of up to 64 MiB.
     pub const LARGE_BATCHES: MachineVersion = MachineVersion(13);
     /// Members accept the version of Kafka's Fetch that names topics by their ids.

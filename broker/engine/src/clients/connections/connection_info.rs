@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_access::Identity;
+use holdfast_access::{Gate, Identity, KafkaLogin};
 use holdfast_machines::meta::{AccessEra, MetaMachine};
 
 use crate::clients::connections::external_or_internal::Caller;
@@ -21,6 +21,8 @@ pub(crate) struct Endpoint {
     /// The name that lists and the audit log show.
     pub(crate) protocol: &'static str,
     pub(crate) plain_port: bool,
+    /// Whether an ACL is enough to enter a virtual host.
+    pub(crate) uses_acls: bool,
     pub(crate) socket: Option<Box<SocketDetails>>,
     /// When the client connected, in milliseconds since 1970.
     pub(crate) connected_ms: u64,
@@ -52,6 +54,11 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     pub(crate) fn new(caller: Caller, peer: String, plain_port: bool, cx: &Cx) -> Self {
         Self { caller, peer, protocol: "AMQP 0-9-1", plain_port, connected_ms: cx.wall_ms, ..Self::default() }
+    }
+
+    pub(in crate::clients) fn gate_to<'a>(&'a self, vhost: &'a str, meta: &'a MetaMachine) -> Gate<'a> {
+        let gate = Gate::new(meta, &self.identity, vhost);
+        if self.uses_acls { gate.over_kafka(KafkaLogin::default()) } else { gate }
     }
 
     pub(in crate::clients) fn has_lost_user(&self, meta: &MetaMachine) -> bool {

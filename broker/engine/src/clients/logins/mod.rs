@@ -21,9 +21,7 @@ mod token_expiry;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use holdfast_access::{
-    Denial, DenialReason, Gate, Identity, LoginAttempt, LoginRefusal, LoopbackUsers, Origin, Source,
-};
+use holdfast_access::{Denial, DenialReason, Identity, LoginAttempt, LoginRefusal, LoopbackUsers, Origin, Source};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_machines::Machine;
 use holdfast_machines::time::Instant;
@@ -193,7 +191,7 @@ impl Logins {
                 Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), reason: DenialReason::Vhost }
                     .to_string())
             }
-            Some(meta) => match Gate::new(meta, user, vhost).enter() {
+            Some(meta) => match endpoint.gate_to(vhost, meta).enter() {
                 Err(denial) => Err(denial.to_string()),
                 Ok(_) => {
                     // The user is still the same, and the virtual host may be younger than the login.

@@ -136,6 +136,10 @@ impl RestoreClient {
                 content.remove_permissions_of(&user);
             }
         }
+        for (user, own) in meta.acls_in(vhost) {
+            self.step(RestoreStep::Acls { target: target.clone(), user: user.to_owned(), acls: own.acls.clone() })
+                .await?;
+        }
         let limits = meta.vhost_limits(vhost);
         if limits != Limits::default() {
             self.step(RestoreStep::Limits { target: target.clone(), limits }).await?;

@@ -84,6 +84,7 @@ impl Management {
             action @ AdminAction::Manage(
                 ManagementAction::Access
                 | ManagementAction::AccessOf { .. }
+                | ManagementAction::Acls { .. }
                 | ManagementAction::Exchanges { .. }
                 | ManagementAction::Queues { .. }
                 | ManagementAction::GlobalParameters

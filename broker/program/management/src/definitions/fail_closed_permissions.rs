@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::LoopbackUsers;
 use holdfast_engine::admin::{ManagementAction, NameSelector, PermissionRecord};
-use holdfast_machines::meta::TopicPermission;
+use holdfast_machines::meta::{AclSet, KafkaAccessCommand, TopicPermission};
 use serde_json::{Value as Json, json};
 
 use crate::Management;
@@ -111,11 +111,14 @@ impl RejectedRestrictions {
         self.0.get(&scope).map(|it| it.place.as_str())
     }
 
+    fn place_concerning(&self, user: &str, vhost: &str) -> Option<&str> {
+        let scopes = [(Some(user), None), (Some(user), Some(vhost)), (None, Some(vhost)), (None, None)];
+        scopes.into_iter().find_map(|(user, vhost)| self.place_of(user, vhost))
+    }
+
     /// After a rejection, a user's permissions can only shrink.
     pub async fn set_permissions(&self, new: PermissionRecord, management: &Management) -> Result<(), Refusal> {
-        let (user, vhost) = (Some(new.user.as_str()), Some(new.vhost.as_str()));
-        let scopes = [(user, None), (user, vhost), (None, vhost), (None, None)];
-        if let Some(place) = scopes.into_iter().find_map(|(user, vhost)| self.place_of(user, vhost)) {
+        if let Some(place) = self.place_concerning(&new.user, &new.vhost) {
             let old = management
                 .access_of(NameSelector::named(&new.user), NameSelector::named(&new.vhost))
                 .await?
@@ -131,6 +134,23 @@ impl RejectedRestrictions {
             }
         }
         management.change(ManagementAction::SetPermissions(new)).await
+    }
+
+    /// So can its Kafka ACLs.
+    pub async fn set_acls(
+        &self,
+        vhost: String,
+        user: String,
+        acls: AclSet,
+        management: &Management,
+    ) -> Result<(), Refusal> {
+        if let Some(place) = self.place_concerning(&user, &vhost) {
+            let old = management.acls_in(&vhost, &user).await?.map(|it| it.acls).unwrap_or_default();
+            if !acls.iter().all(|acl| old.contains(&acl)) {
+                return Err(withheld(place));
+            }
+        }
+        management.change_kafka_access(KafkaAccessCommand::ReplaceAcls { vhost, user, acls, is_managed: None }).await
     }
 
     /// So can the topic permissions of a rejected user.

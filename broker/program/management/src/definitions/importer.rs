@@ -15,6 +15,7 @@ use holdfast_machines::meta::{Component, Pause, PolicyKind, TopicPermission, Vho
 use serde_json::{Map, Value as Json, json};
 
 use crate::definitions::fail_closed_permissions::{self, RejectedRestrictions, is_vhost_limits};
+use crate::definitions::kafka_acls::{self, ImportedAcls};
 use crate::definitions::lazy_parser::Definitions;
 use crate::definitions::mosquitto_username_conflicts::NameClashes;
 use crate::definitions::object_parser::{declared, has_list, read, text};
@@ -186,6 +187,7 @@ impl Import {
                     let warnings =
                         imported.rejected.deny_topics(&imported.clashes.administrators, &self.management).await?;
                     self.warn(warnings, &mut imported);
+                    self.take_acls(definitions, &mut imported).await;
                 }
                 _ => {}
             }
@@ -205,6 +207,28 @@ impl Import {
                 tracing::warn!("imported definitions: {reason}");
             }
             imported.warnings.push(warning);
+        }
+    }
+
+    async fn take_acls(&self, definitions: &Definitions, imported: &mut Imported) {
+        let kind = kafka_acls::KIND;
+        if let Err(refusal) = has_list(definitions, kind) {
+            return imported.refuse(kind, kind, &Json::Null, &refusal);
+        }
+        let mut left = kafka_acls::merged(definitions).await.into_iter();
+        while left.len() > 0 {
+            let (mut places, mut taking, rejected) = (Vec::new(), Vec::new(), &imported.rejected);
+            for ImportedAcls { vhost, user, at, acls } in left.by_ref().take(AT_ONCE) {
+                places.push((format!("{kind}[{at}]"), json!({ "vhost": vhost, "user": user })));
+                taking.push(async move { rejected.set_acls(vhost, user, acls?, &self.management).await });
+            }
+            let results = join_all(taking).await;
+            for ((place, object), result) in places.into_iter().zip(results) {
+                match result {
+                    Ok(()) => imported.taken += 1,
+                    Err(refusal) => imported.refuse(kind, &place, &object, &refusal),
+                }
+            }
         }
     }
 

@@ -5,6 +5,7 @@ mod dry_run;
 mod fail_closed_permissions;
 pub(crate) mod files;
 mod importer;
+mod kafka_acls;
 pub(crate) mod lazy_parser;
 mod mosquitto_username_conflicts;
 mod object_parser;
@@ -18,7 +19,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::routing::{get, post};
-use holdfast_engine::admin::{QueueDetail, Vhosts};
+use holdfast_engine::admin::{NameSelector, QueueDetail, Vhosts};
 use holdfast_machines::meta::{Destination, PolicyKind, QueueOperation};
 use holdfast_server::admin::policies_and_queues::policy as policy_json;
 use serde_json::{Map, Value as Json, json};
@@ -63,6 +64,10 @@ async fn export(State(management): Shared, caller: Caller) -> ApiResult {
         ("global_parameters", json!(management.global_parameters_set().await?)),
     ];
     definitions.extend(more.map(|(name, value)| (name.to_owned(), value)));
+    let acls = kafka_acls::exported(&management.acls(NameSelector::All).await?);
+    if !acls.is_empty() {
+        definitions.insert(kafka_acls::KIND.to_owned(), acls.into());
+    }
     answer(Json::Object(definitions))
 }
 

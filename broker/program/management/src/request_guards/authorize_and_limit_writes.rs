@@ -46,7 +46,7 @@ enum RequiredAccess {
 /// Returns the rules of a route. `path` is below `/api`.
 fn rules_of(method: &Method, path: &[&str]) -> (RequiredAccess, Limit) {
     match (method.as_str(), path) {
-        ("POST", ["definitions", ..] | ["holdfast", "definitions", ..]) => {
+        ("POST", ["definitions", ..] | ["holdfast", "definitions", ..]) | (_, ["holdfast", "acls", ..]) => {
             (RequiredAccess::Administrator, Limit::Definitions)
         }
         ("POST", ["exchanges", _, _, "publish"]) => (RequiredAccess::Exchange(Operation::Publish), Limit::Message),

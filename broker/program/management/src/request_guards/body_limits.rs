@@ -35,7 +35,8 @@ pub(crate) enum Limit {
     /// The names of all users, or of all connections.
     Names,
     Message,
-    /// Not always JSON, and parsed object by object: see [`crate::definitions::lazy_parser`].
+    /// Not always JSON, and parsed object by object: see [`crate::definitions::lazy_parser`]. Also ACLs, which are
+    /// parsed into structs.
     Definitions,
 }
 

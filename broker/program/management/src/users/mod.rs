@@ -3,6 +3,7 @@
 pub(crate) mod authentication_routes;
 pub(crate) mod deletion_protection;
 pub(crate) mod inline_permissions;
+pub(crate) mod kafka_acls;
 pub(crate) mod limits_and_topic_permissions;
 pub(crate) mod passwords;
 pub(crate) mod vhosts_users_permissions;

@@ -14,7 +14,7 @@ use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{
     AccessReport, AdminAction, KnownMember, ManagementAction, NameSelector, PermissionRecord, VhostReport, VhostTotals,
 };
-use holdfast_machines::meta::{Limits, NewUser, RabbitmqBehaviour, StoredPassword};
+use holdfast_machines::meta::{KafkaAccessCommand, Limits, NewUser, RabbitmqBehaviour, StoredPassword};
 use holdfast_server::monitoring::http_request_audit::AuditedRequest;
 use holdfast_server::security::passwords::{self, RABBITMQ_HASHES};
 use serde::Deserialize;
@@ -29,6 +29,7 @@ use crate::responses::pagination::{QueryParams, list, one};
 use crate::topology::queues::{stats_json, write_lengths};
 use crate::users::deletion_protection;
 use crate::users::inline_permissions::UserExtras;
+use crate::users::kafka_acls::MANAGED;
 use crate::users::limits_and_topic_permissions::{details_from, limits_json, vhost_json};
 use crate::users::passwords::{PasswordFields, exported};
 use crate::{ApiResult, Management, Shared, done, json as answer, parse, put};
@@ -175,6 +176,7 @@ pub(crate) fn user_json(user: &NewUser, limits: &[(String, Limits)]) -> Json {
         // RabbitMQ requires the name of one of its own algorithms, even for a user without a password.
         None if user.hash.is_empty() => (RABBITMQ_HASHES[0].1, ""),
         None if password.is_of_mosquitto() => ("mosquitto", password.hash),
+        None if password.verifier_as_hash().is_some() => ("scram", password.hash),
         None => ("argon2id", password.hash),
     };
     let mut shown = json!({
@@ -189,8 +191,11 @@ pub(crate) fn user_json(user: &NewUser, limits: &[(String, Limits)]) -> Json {
 
 /// [`user_json`] outside definitions. Clients such as EasyNetQ fail on an algorithm that RabbitMQ lacks. The hash keeps
 /// its own prefix, by which a `PUT` recognises it whatever the algorithm is called.
-fn listed_user(user: &NewUser, limits: &[(String, Limits)], behaviour: RabbitmqBehaviour) -> Json {
-    let mut shown = user_json(user, limits);
+fn listed_user(user: &NewUser, access: &AccessReport, behaviour: RabbitmqBehaviour) -> Json {
+    let mut shown = user_json(user, &access.user_limits);
+    if access.managed_users.as_ref().is_some_and(|all| all.contains(&user.name)) {
+        shown[MANAGED] = json!(true);
+    }
     if behaviour.lists_only_rabbitmq_hashes
         && RABBITMQ_HASHES.iter().all(|(_, name)| shown["hashing_algorithm"] != *name)
     {
@@ -201,23 +206,24 @@ fn listed_user(user: &NewUser, limits: &[(String, Limits)], behaviour: RabbitmqB
 
 async fn users(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     caller.need_administrator()?;
-    let AccessReport { users, user_limits, .. } = management.access().await?;
-    list(users.iter().map(|user| listed_user(user, &user_limits, caller.behaviour)).collect(), &query)
+    let access = management.access().await?;
+    list(access.users.iter().map(|user| listed_user(user, &access, caller.behaviour)).collect(), &query)
 }
 
 async fn users_without_permissions(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     caller.need_administrator()?;
-    let AccessReport { users, permissions, user_limits, .. } = management.access().await?;
-    let with: HashSet<&String> = permissions.iter().map(|permission| &permission.user).collect();
-    let without = users.iter().filter(|user| !with.contains(&user.name));
-    list(without.map(|user| listed_user(user, &user_limits, caller.behaviour)).collect(), &query)
+    let (access, acls) = (management.access().await?, management.acls(NameSelector::All).await?);
+    let with_acls = acls.iter().filter(|it| !it.acls.is_empty()).map(|it| &it.user);
+    let with: HashSet<&String> =
+        access.permissions.iter().map(|permission| &permission.user).chain(with_acls).collect();
+    let without = access.users.iter().filter(|user| !with.contains(&user.name));
+    list(without.map(|user| listed_user(user, &access, caller.behaviour)).collect(), &query)
 }
 
 async fn user(State(management): Shared, caller: LoggedIn, Path(name): Path<String>, query: QueryParams) -> ApiResult {
     caller.need_administrator()?;
-    let AccessReport { users, user_limits, .. } =
-        management.access_of(NameSelector::Named(name), NameSelector::None).await?;
-    one(listed_user(users.first().ok_or_else(Refusal::missing)?, &user_limits, caller.behaviour()), &query)
+    let access = management.access_of(NameSelector::Named(name), NameSelector::None).await?;
+    one(listed_user(access.users.first().ok_or_else(Refusal::missing)?, &access, caller.behaviour()), &query)
 }
 
 /// The body of `PUT /api/users/{name}`, or a user in definitions.
@@ -226,6 +232,8 @@ pub(crate) struct UserBody {
     #[serde(default)]
     pub(crate) name: String,
     tags: Option<Json>,
+    /// Definitions do not set it.
+    managed_by_operator: Option<bool>,
 }
 
 impl UserBody {
@@ -259,8 +267,18 @@ async fn put_user(State(management): Shared, _: Administrator, Path(name): Path<
         vhosts.extend(management.vhost(&vhost).await?.map(|known| known.name));
     }
     let extras = extras.changes(&name, limits, |vhost| vhosts.contains(vhost))?;
-    let user = parse::<UserBody>(&body)?.into_user(name, parse(&body)?, &management).await?;
+    let user: UserBody = parse(&body)?;
+    let was_managed = before.managed_users.as_ref().map(|all| all.contains(&name));
+    let new_mark = user.managed_by_operator.filter(|is_managed| was_managed == Some(!is_managed));
+    let user = user.into_user(name.clone(), parse(&body)?, &management).await?;
+    // A team chooses the names of its users, and must not gain the ACLs that wait for somebody else.
+    if new_mark == Some(true) && !was_there {
+        management.change_kafka_access(KafkaAccessCommand::DropPendingAcls { user: name.clone() }).await?;
+    }
     management.put_user(user, extras).await?;
+    if let Some(is_managed) = new_mark {
+        management.change_kafka_access(KafkaAccessCommand::MarkUser { user: name, is_managed }).await?;
+    }
     put(was_there)
 }
 
@@ -304,7 +322,7 @@ impl Management {
 
 async fn permissions(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
     caller.need_administrator()?;
-    list(management.permissions().await?, &query)
+    list(management.with_managed_acls(management.permissions().await?).await?, &query)
 }
 
 async fn permissions_of_vhost(

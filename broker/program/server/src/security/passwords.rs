@@ -175,6 +175,8 @@ pub enum UnusableHash {
     NotBase64 { bytes: usize },
     #[error("not a hash of mosquitto_passwd with at most {MAX_ITERATIONS} iterations")]
     NotOfMosquitto,
+    #[error(transparent)]
+    NoVerifier(#[from] scram::InvalidVerifier),
 }
 
 impl Cost {
@@ -267,6 +269,10 @@ pub fn imported(hash: &str, algorithm: Option<&str>) -> Result<String, UnusableH
     if hash.starts_with("$argon2") {
         return MAX_IMPORTED.read(hash).map(|_| hash.to_owned());
     }
+    if let Some(verifier) = StoredPassword::parse(hash).verifier_as_hash() {
+        verifier.parse::<Verifier>()?;
+        return Ok(hash.to_owned());
+    }
     if StoredPassword::parse(hash).is_of_mosquitto() {
         return MosquittoHash::parse(hash).map(|_| hash.to_owned()).ok_or(UnusableHash::NotOfMosquitto);
     }
@@ -293,7 +299,11 @@ fn matches_rabbitmq(hash: &str, password: &[u8]) -> Option<bool> {
 }
 
 pub fn matches(hash: &str, password: &[u8]) -> bool {
-    let hash = StoredPassword::parse(hash).hash;
+    let stored = StoredPassword::parse(hash);
+    if let Some(verifier) = stored.verifier_as_hash() {
+        return verifier.parse::<Verifier>().is_ok_and(|it| it.matches(password));
+    }
+    let hash = stored.hash;
     if let Some(matches) =
         matches_rabbitmq(hash, password).or_else(|| Some(MosquittoHash::parse(hash)?.matches(password)))
     {

@@ -7,11 +7,14 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use holdfast_access::Operation;
+use holdfast_machines::meta::AclOperation;
+use holdfast_machines::meta::AclResource::{Group, Topic, TransactionalId};
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::stored_records::{FORMAT, encode};
 use crate::codec::Wire;
 use crate::codec::{Malformed, Reader, structures};
+use crate::messages::ConsumerDescription;
 use crate::supported_apis::{Request, Response};
 use crate::topics::View;
 use crate::{Code, Failure};
@@ -83,12 +86,43 @@ pub fn transactional_ids_of(request: &Request) -> Option<Vec<&String>> {
     })
 }
 
+/// What an ACL must allow on the request's groups, in place of the read permission.
+fn needed_on_group(request: &Request) -> AclOperation {
+    match request {
+        Request::DeleteGroups(_) | Request::OffsetDelete(_) => AclOperation::Delete,
+        Request::OffsetFetch(_) | Request::DescribeGroups(_) | Request::ConsumerGroupDescribe(_) => {
+            AclOperation::Describe
+        }
+        _ => AclOperation::Read,
+    }
+}
+
 impl View<'_> {
+    pub(crate) fn sees_group(&self, id: &str) -> bool {
+        self.may(Operation::Consume, id) || self.gate.has_acl(AclOperation::Describe, Group, id)
+    }
+
+    /// As in Kafka, an ACL on a group does not reveal the topics of its members.
+    fn hides_topics_of(&self, group: &ConsumerDescription) -> bool {
+        let mut topics = group.members.iter().flat_map(|it| it.assignment.topics.iter().chain(&it.target.topics));
+        self.gate.has_acl(AclOperation::Describe, Group, &group.group)
+            && !self.may(Operation::Consume, &group.group)
+            && topics.any(|topic| !self.sees(&topic.name))
+    }
+
+    /// For the requests that only describe a transactional id.
+    pub(crate) fn admit_transaction_lookup(&self, id: &str) -> Result<(), Failure> {
+        match self.gate.has_acl(AclOperation::Describe, TransactionalId, id) {
+            true => Ok(()),
+            false => self.admit_transactional_id(id),
+        }
+    }
+
     /// # Errors
     /// The client may not use this transactional id. Clients retry most other codes until they time out.
     pub fn admit_transactional_id(&self, id: &str) -> Result<(), Failure> {
-        let why = match self.may(Operation::Publish, id) {
-            false => "the user needs the write permission on the transactional id",
+        let why = match self.allows(Operation::Publish, TransactionalId, id) {
+            false => "the user needs the write permission on the transactional id, or an ACL",
             true if self.meta.version() >= MachineVersion::TRANSACTIONS => return Ok(()),
             true => "transactions are available once all members of the cluster are upgraded",
         };
@@ -103,7 +137,7 @@ fn unwritable_topics(request: &Request, view: &View<'_>) -> Vec<String> {
             .topics
             .iter()
             .map(|topic| &topic.name)
-            .filter(|name| !view.may(Operation::Publish, name))
+            .filter(|name| !view.allows(Operation::Publish, Topic, name))
             .cloned()
             .collect(),
         Request::WriteTxnMarkers(it) => {
@@ -134,17 +168,29 @@ impl Access {
     pub fn of(request: &Request, view: &View<'_>, host: String) -> Access {
         let mut groups = groups_of(request).unwrap_or_default();
         // The configure permission on a group is enough to delete it or its offsets.
-        if matches!(request, Request::DeleteGroups(_) | Request::OffsetDelete(_)) {
-            groups.retain(|id| !view.may(Operation::Delete, id));
+        match request {
+            Request::DeleteGroups(_) => groups.retain(|id| !view.allows(Operation::Delete, Group, id)),
+            Request::OffsetDelete(_) => groups.retain(|id| !view.may(Operation::Delete, id)),
+            _ => {}
         }
         let (readable, denied_groups): (BTreeSet<_>, _) =
-            groups.iter().copied().cloned().partition(|id| view.may(Operation::Consume, id));
+            groups.iter().copied().cloned().partition(|id| {
+                view.may(Operation::Consume, id) || view.gate.has_acl(needed_on_group(request), Group, id)
+            });
         let topics: BTreeSet<&String> = topics_of(request).into_iter().filter(|_| !groups.is_empty()).collect();
-        let denied_topics = topics.into_iter().filter(|name| !view.may_read(name)).cloned().collect();
+        let may_use = |name: &str| match request {
+            Request::OffsetFetch(_) | Request::ConsumerGroupHeartbeat(_) => view.may_follow(name),
+            _ => view.may_read(name),
+        };
+        let denied_topics = topics.into_iter().filter(|name| !may_use(name)).cloned().collect();
         let mut access = Access { host, denied_groups, denied_topics, ..Access::default() };
         access.denied_topics.extend(unwritable_topics(request, view));
         let ids = transactional_ids_of(request).into_iter().flatten();
-        access.guards.denied_ids = ids.filter(|id| view.admit_transactional_id(id).is_err()).cloned().collect();
+        let admit = |id| match request {
+            Request::DescribeTransactions(_) => view.admit_transaction_lookup(id),
+            _ => view.admit_transactional_id(id),
+        };
+        access.guards.denied_ids = ids.filter(|&id| admit(id).is_err()).cloned().collect();
         // The request names no topics, and only the coordinator knows in which the group has offsets.
         if matches!(request, Request::DeleteGroups(_)) && !readable.is_empty() {
             access.guards.read_only_groups = readable;
@@ -195,14 +241,23 @@ impl Access {
     /// Removes the groups and topics that the client did not name and may not read.
     pub fn filter(&self, response: &mut Response, view: &View<'_>) {
         match response {
-            Response::ListGroups(it) => it.groups.retain(|it| view.may(Operation::Consume, &it.group)),
-            Response::ListTransactions(it) => it.transactions.retain(|it| view.may(Operation::Publish, &it.id)),
+            Response::ListGroups(_) if view.gate.has_cluster_acl(AclOperation::Describe) => {}
+            Response::ListGroups(it) => it.groups.retain(|it| view.sees_group(&it.group)),
+            Response::ConsumerGroupDescribe(it) => {
+                for hidden in it.groups.iter_mut().filter(|it| view.hides_topics_of(it)) {
+                    let (code, group) = (Code::TOPIC_AUTHORIZATION_FAILED, hidden.group.clone());
+                    *hidden = ConsumerDescription { code, group, ..Default::default() };
+                }
+            }
+            Response::ListTransactions(it) => {
+                it.transactions.retain(|it| view.admit_transaction_lookup(&it.id).is_ok())
+            }
             Response::DescribeTransactions(it) => {
                 it.transactions.iter_mut().for_each(|it| it.topics.retain(|topic| view.sees(&topic.name)));
             }
             Response::OffsetFetch(it) => {
                 for topics in it.groups.iter_mut().map(|group| &mut group.topics).chain([&mut it.topics]) {
-                    topics.retain(|topic| self.denied_topics.contains(&topic.name) || view.may_read(&topic.name));
+                    topics.retain(|topic| self.denied_topics.contains(&topic.name) || view.may_follow(&topic.name));
                 }
             }
             _ => {}

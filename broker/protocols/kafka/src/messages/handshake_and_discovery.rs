@@ -57,10 +57,8 @@ structures! {
     }
     FoundCoordinator { key: String, id: i32 = -1, host: String, port: i32 = -1, code: Code, text: Option<String> }
 
-    DescribeAclsRequest {
-        kind: i8, name: Option<String>, pattern_type: i8, principal: Option<String>, host: Option<String>,
-        operation: i8, permission: i8,
-    }
-    /// `resources` is always empty.
-    DescribeAclsResponse { throttle_ms: i32, code: Code, text: Option<String>, resources: Vec<i8> }
+    DescribeQuotasRequest { filters: Vec<QuotaFilter>, is_strict: bool }
+    QuotaFilter { entity_type: String, match_type: i8, name: Option<String> }
+    /// `quotas` is always empty.
+    DescribeQuotasResponse { throttle_ms: i32, code: Code, text: Option<String>, quotas: Vec<i8> }
 }

@@ -3,9 +3,10 @@
 //! [`crate::supported_apis`] lists the supported versions.
 //!
 //! Fields are listed in their order on the wire. `epoch: i16 [3..] = -1` exists from version 3 on, and is -1 otherwise.
-//! `handshake_and_discovery`, `topics`, `produce_fetch`, `groups` and `transactions` each hold the messages of one subject. `api_versions` has the
-//! response to ApiVersions.
+//! `handshake_and_discovery`, `topics`, `produce_fetch`, `groups`, `transactions` and `access` each hold the messages of
+//! one subject. `api_versions` has the response to ApiVersions.
 
+mod access;
 mod api_versions;
 mod groups;
 mod handshake_and_discovery;
@@ -13,6 +14,7 @@ mod produce_fetch;
 mod topics;
 mod transactions;
 
+pub use access::*;
 pub use api_versions::ApiVersionsResponse;
 pub use groups::*;
 pub use handshake_and_discovery::*;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_access::Permitted;
-use holdfast_machines::meta::{TopicCommand, TopicSettings};
+use holdfast_access::{Operation, Permitted};
+use holdfast_machines::meta::{AclOperation, TopicCommand, TopicSettings};
 use holdfast_machines::{Machine, MachineVersion};
 
 use super::config_keys::{self, KEYS, Key, Kind, SettingError, key};
@@ -107,8 +107,11 @@ impl View<'_> {
 
     fn configs(&self, Resource { kind, name, .. }: &Resource) -> Result<Vec<Config>, Failure> {
         match *kind {
-            TOPIC if !self.sees(name) => Err(Code::TOPIC_AUTHORIZATION_FAILED.into()),
+            TOPIC if !self.sees_configs(name) => Err(Code::TOPIC_AUTHORIZATION_FAILED.into()),
             TOPIC => Ok(self.configs_of(&*self.topic(name).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?)),
+            BROKER if !self.may_on_cluster(AclOperation::DescribeConfigs) => {
+                Err(Code::CLUSTER_AUTHORIZATION_FAILED.into())
+            }
             // The empty name asks for the cluster's dynamic defaults, of which there are none.
             BROKER if name.is_empty() => Ok(Vec::new()),
             BROKER if name.parse().is_ok_and(|id| BROKER_IDS.contains(&id)) => {
@@ -137,7 +140,7 @@ impl View<'_> {
 
     fn to_alter(&self, kind: i8, name: &str) -> Result<Permitted<std::sync::Arc<Topic>>, Failure> {
         match kind {
-            TOPIC => Ok(self.configurable(name)?),
+            TOPIC => Ok(self.changeable(Operation::AlterConfigs, name)?),
             _ => Err(Code::INVALID_REQUEST.because("only the settings of topics can be changed")),
         }
     }

@@ -6,8 +6,8 @@ use holdfast_access::Operation;
 use holdfast_machines::Machine;
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{
-    KAFKA_REPLICAS, KAFKA_TOPIC, MAX_PARTITIONS, MAX_SHOWN_REPLICAS, MetaCommand, NewSuperStream, Partitions,
-    TopicCommand, TopicSettings,
+    AclOperation, AclResource, KAFKA_REPLICAS, KAFKA_TOPIC, MAX_PARTITIONS, MAX_SHOWN_REPLICAS, MetaCommand,
+    NewSuperStream, Partitions, TopicCommand, TopicSettings,
 };
 
 use super::reported_replicas::checked_factor;
@@ -76,9 +76,9 @@ impl View<'_> {
                 Code::INVALID_TOPIC_EXCEPTION.because("a topic's name has 1 to 249 letters, digits, '.', '_' or '-'")
             );
         }
-        let permit = self
-            .admit(Operation::Declare, name)
-            .map_err(|code| code.because("the user needs the configure permission on the topic"))?;
+        let permit = self.admit(Operation::Declare, name).map_err(|code| {
+            code.because("the user needs the configure permission on the topic, or an ACL for Create")
+        })?;
         if self.topic(name).is_some() {
             return Err(Code::TOPIC_ALREADY_EXISTS.because(format!("Topic '{name}' already exists.")));
         }
@@ -160,8 +160,10 @@ impl View<'_> {
                         source,
                         ..Default::default()
                     };
-                    (created.id, created.configs) =
-                        (topic.id(), self.configs_of(&topic).into_iter().map(brief).collect());
+                    created.id = topic.id();
+                    if self.may(Operation::Declare, &new.name) || self.sees_configs(&new.name) {
+                        created.configs = self.configs_of(&topic).into_iter().map(brief).collect();
+                    }
                 }
             }
             created
@@ -177,7 +179,7 @@ impl View<'_> {
         if let Some(broken) = self.broken_topic(name) {
             return self.repair(broken, Some(*count));
         }
-        self.configurable(name)?.and_then(|topic| self.growth_of(&topic, *count))
+        self.changeable(Operation::Alter, name)?.and_then(|topic| self.growth_of(&topic, *count))
     }
 
     fn growth_of(&self, topic: &Topic, count: i32) -> Result<MetaCommand, Failure> {
@@ -199,7 +201,8 @@ impl View<'_> {
             partitions,
             arguments: first.arguments.clone(),
         };
-        if !is_native && !to.streams().all(|(_, stream)| self.may(Operation::Declare, &stream)) {
+        let has_acl = self.gate.has_acl(AclOperation::Alter, AclResource::Topic, name);
+        if !is_native && !has_acl && !to.streams().all(|(_, stream)| self.may(Operation::Declare, &stream)) {
             return Err(Code::TOPIC_AUTHORIZATION_FAILED.into());
         }
         self.meta.check_partitions(&to, from).map_err(|refusal| Code::INVALID_PARTITIONS.because(refusal.text))?;
@@ -225,8 +228,13 @@ impl View<'_> {
     /// The command that deletes a topic's streams, and its exchanges if it is a super stream.
     fn deletion(&self, old: &OldTopic) -> Plan {
         let topic = match &old.name {
-            Some(name) => self.configurable(name)?,
-            None => self.configurable(&self.topic_by_id(old.id).ok_or(Code::UNKNOWN_TOPIC_ID)?.name)?,
+            Some(name) if self.gate.depends_on_acls() && self.sees(name) && self.topic(name).is_none() => {
+                return Err(Code::UNKNOWN_TOPIC_OR_PARTITION.into());
+            }
+            Some(name) => self.changeable(Operation::Delete, name)?,
+            None => {
+                self.changeable(Operation::Delete, &self.topic_by_id(old.id).ok_or(Code::UNKNOWN_TOPIC_ID)?.name)?
+            }
         };
         topic.and_then(|topic| {
             let exchanges = match self.meta.is_super_stream(self.vhost, &topic.name) {

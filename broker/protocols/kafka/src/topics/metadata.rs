@@ -84,6 +84,7 @@ impl View<'_> {
     fn create_automatically(&self, item: usize, name: &str, changes: &mut Changes) -> Code {
         match changes.make(item, false, &|| self.creation(name, RequestedTopic::default())).code {
             Code::INVALID_TOPIC_EXCEPTION => Code::INVALID_TOPIC_EXCEPTION,
+            code if code.is_denial() && !self.has_any_pattern(name) => code,
             code => {
                 // Clients ask again after this code, and then find the topic if it was created.
                 changes.denied_creations.extend(code.is_denial().then(|| name.to_owned()));
@@ -113,11 +114,12 @@ impl View<'_> {
         let find = |key: &String| {
             let unknown = FoundCoordinator { key: key.clone(), ..Default::default() };
             let Failure { code, text } = match request.key_type {
-                0 if self.may(Operation::Consume, key) || self.may(Operation::Delete, key) => {
+                0 if self.sees_group(key) || self.may(Operation::Delete, key) => {
                     return FoundCoordinator { id: 0, host: own.host.clone(), port: own.port.into(), ..unknown };
                 }
-                0 => Code::GROUP_AUTHORIZATION_FAILED.because("the user needs the read permission on the group's id"),
-                1 => match self.admit_transactional_id(key) {
+                0 => Code::GROUP_AUTHORIZATION_FAILED
+                    .because("the user needs the read permission on the group's id, or an ACL"),
+                1 => match self.admit_transaction_lookup(key) {
                     Ok(()) => {
                         return FoundCoordinator { id: 0, host: own.host.clone(), port: own.port.into(), ..unknown };
                     }

@@ -1,10 +1,11 @@
 //! The authorization gate: the one place where permissions are checked, for every protocol.
 //!
 //! [`Gate::admit`] takes an [`Operation`] and a [`Resource`]. It checks the identity's permissions, its topic permissions,
-//! and the table of internal queues. Only it can make a [`Permit`], from which the code that carries out the operation
-//! gets the resource's name.
+//! its Kafka ACLs, and the table of internal queues. Only it can make a [`Permit`], from which the code that carries out
+//! the operation gets the resource's name.
 
 mod denial;
+mod kafka_acls;
 mod operation;
 mod permit;
 mod role;
@@ -13,6 +14,7 @@ use holdfast_machines::meta::{MetaMachine, Permission, QueueOperation, QueueRule
 
 use crate::{Identity, ObjectKind};
 pub use denial::{Denial, DenialReason};
+pub use kafka_acls::KafkaLogin;
 pub use operation::{Operation, Resource};
 pub use permit::{Permit, Permitted};
 pub use role::Role;
@@ -30,12 +32,14 @@ pub struct Gate<'a> {
     vhost: &'a str,
     own_queue: Option<&'a str>,
     audit: Option<&'a dyn AuditLog>,
+    /// `None` over other protocols.
+    kafka: Option<KafkaLogin>,
 }
 
 impl<'a> Gate<'a> {
     #[inline]
     pub fn new(meta: &'a MetaMachine, identity: &'a Identity, vhost: &'a str) -> Self {
-        Self { meta, identity, vhost, own_queue: None, audit: None }
+        Self { meta, identity, vhost, own_queue: None, audit: None, kafka: None }
     }
 
     /// The rules of internal queues do not bind the caller whose queue it is, such as a shovel with its backlog.
@@ -80,7 +84,9 @@ impl<'a> Gate<'a> {
     fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), DenialReason> {
         let Self { meta, identity, vhost, .. } = *self;
         let permission = match (resource, operation.permission()) {
-            (Resource::Vhost, _) => return need(identity.may_enter(meta, vhost), || DenialReason::Vhost),
+            (Resource::Vhost, _) => {
+                return need(identity.may_enter(meta, vhost) || self.acls().is_some(), || DenialReason::Vhost);
+            }
             (_, Some(permission)) => permission,
             (_, None) => return Ok(()),
         };
@@ -113,7 +119,10 @@ impl<'a> Gate<'a> {
             Resource::SomeTopic => {
                 need(has_permission && identity.may_use_some_topic(meta, vhost, permission), on_exchange)
             }
-            Resource::Name(_) | Resource::Vhost => {
+            Resource::Kafka { kind, in_acls, .. } if !has_permission && self.acls_allow(operation, kind, in_acls) => {
+                Ok(())
+            }
+            Resource::Name(_) | Resource::Kafka { .. } | Resource::Vhost => {
                 need(has_permission, || DenialReason::Name { permission, name: name.to_owned() })
             }
         }

@@ -1,6 +1,6 @@
 //! The operations and resources that are authorized, and the table of the permissions that each operation needs.
 
-use holdfast_machines::meta::{Permission, QueueOperation, TOPICS_EXCHANGE};
+use holdfast_machines::meta::{AclOperation, AclResource, Permission, QueueOperation, TOPICS_EXCHANGE};
 
 use crate::ObjectKind;
 
@@ -13,6 +13,8 @@ pub enum Operation {
     Declare,
     /// Changes settings or partitions, or trims a stream.
     Alter,
+    /// Changes the settings of a Kafka topic.
+    AlterConfigs,
     Delete,
     /// Takes a session with its queue, which the caller can then read and delete.
     TakeOver,
@@ -37,16 +39,37 @@ impl Operation {
     pub fn permission(self) -> Option<Permission> {
         match self {
             Self::Enter | Self::Count => None,
-            Self::Declare | Self::Alter | Self::Delete | Self::TakeOver | Self::Pause => Some(Permission::Configure),
+            Self::Declare | Self::Alter | Self::AlterConfigs | Self::Delete | Self::TakeOver | Self::Pause => {
+                Some(Permission::Configure)
+            }
             Self::Publish | Self::MoveInto | Self::BindTo => Some(Permission::Write),
             Self::RouteFrom | Self::Consume | Self::Browse | Self::Purge => Some(Permission::Read),
+        }
+    }
+
+    /// What a Kafka ACL must allow in place of that permission.
+    pub(super) fn in_acls(self) -> Option<AclOperation> {
+        match self {
+            Self::Declare => Some(AclOperation::Create),
+            Self::Alter => Some(AclOperation::Alter),
+            Self::AlterConfigs => Some(AclOperation::AlterConfigs),
+            Self::Delete => Some(AclOperation::Delete),
+            Self::Publish => Some(AclOperation::Write),
+            Self::Consume => Some(AclOperation::Read),
+            _ => None,
         }
     }
 
     /// Its column in the table of internal queues.
     pub(super) fn on_internal_queues(self) -> Option<QueueOperation> {
         match self {
-            Self::Enter | Self::Count | Self::Declare | Self::Alter | Self::TakeOver | Self::RouteFrom => None,
+            Self::Enter
+            | Self::Count
+            | Self::Declare
+            | Self::AlterConfigs
+            | Self::Alter
+            | Self::TakeOver
+            | Self::RouteFrom => None,
             Self::Delete => Some(QueueOperation::Delete),
             Self::Publish => Some(QueueOperation::Publish),
             Self::MoveInto => Some(QueueOperation::MoveInto),
@@ -63,7 +86,7 @@ impl Operation {
             Self::Enter => "connection.open",
             Self::Count | Self::Browse => "browse",
             Self::Declare => "declare",
-            Self::Alter => "alter",
+            Self::Alter | Self::AlterConfigs => "alter",
             Self::Delete => "delete",
             Self::TakeOver => "session.open",
             Self::Publish | Self::MoveInto => "publish",
@@ -99,13 +122,28 @@ pub enum Resource<'a> {
     SomeTopic,
     /// What has permissions only by its name: a partition, a Kafka topic or a consumer group.
     Name(&'a str),
+    /// The same where an ACL may allow it too. The two names differ for the partitions of a super stream.
+    Kafka {
+        kind: AclResource,
+        in_acls: &'a str,
+        in_patterns: &'a str,
+    },
 }
 
 impl<'a> Resource<'a> {
+    #[inline]
+    pub fn kafka(kind: AclResource, name: &'a str) -> Self {
+        Self::Kafka { kind, in_acls: name, in_patterns: name }
+    }
+
     /// Only the HTTP back end tells a queue from an exchange of the same name.
     #[inline]
     pub(super) fn kind(self) -> ObjectKind {
-        if matches!(self, Self::Queue(_) | Self::Name(_)) { ObjectKind::Queue } else { ObjectKind::Exchange }
+        if matches!(self, Self::Queue(_) | Self::Name(_) | Self::Kafka { .. }) {
+            ObjectKind::Queue
+        } else {
+            ObjectKind::Exchange
+        }
     }
 
     /// The name to which the patterns of permissions apply.
@@ -113,7 +151,7 @@ impl<'a> Resource<'a> {
     pub fn name(self) -> &'a str {
         match self {
             Self::Vhost => "",
-            Self::Queue(name) | Self::Exchange(name) | Self::Name(name) => name,
+            Self::Queue(name) | Self::Exchange(name) | Self::Name(name) | Self::Kafka { in_patterns: name, .. } => name,
             Self::RoutingKey { exchange, .. } | Self::BindingKey { exchange, .. } => exchange,
             Self::Topic(_) | Self::SomeTopic => TOPICS_EXCHANGE,
         }

@@ -19,11 +19,12 @@ pub(super) const SALT_BYTES: usize = 16;
 /// What Kafka allows.
 const IMPORTED_ITERATIONS: RangeInclusive<u32> = 4096..=16_384;
 const IMPORTED_SALT_BYTES: RangeInclusive<usize> = 8..=64;
+const SERVER_KEY: &str = "Server Key";
 
 /// It has no `Debug`, so that its keys cannot get into a log.
 pub struct Verifier {
     pub algorithm: Algorithm,
-    pub(super) iterations: u32,
+    pub iterations: u32,
     pub(super) salt: Vec<u8>,
     pub(super) stored_key: Vec<u8>,
     pub(super) server_key: Vec<u8>,
@@ -40,16 +41,36 @@ impl Verifier {
     pub fn new(algorithm: Algorithm, password: &[u8], salt: [u8; SALT_BYTES]) -> Self {
         let mut salted = vec![0; algorithm.key_bytes()];
         ring::pbkdf2::derive(algorithm.pbkdf2(), ITERATIONS, &salt, password, &mut salted);
+        Self::with_keys(algorithm, ITERATIONS.get(), &salt, &salted)
+    }
+
+    /// From what a Kafka client has derived itself. `None` if a value is out of range.
+    pub fn of_salted(algorithm: Algorithm, iterations: i32, salt: &[u8], salted: &[u8]) -> Option<Self> {
+        let iterations = iterations.try_into().ok().filter(|count| IMPORTED_ITERATIONS.contains(count))?;
+        (IMPORTED_SALT_BYTES.contains(&salt.len()) && salted.len() == algorithm.key_bytes())
+            .then(|| Self::with_keys(algorithm, iterations, salt, salted))
+    }
+
+    fn with_keys(algorithm: Algorithm, iterations: u32, salt: &[u8], salted: &[u8]) -> Self {
         Self {
             algorithm,
-            iterations: ITERATIONS.get(),
+            iterations,
             salt: salt.into(),
-            stored_key: algorithm.digest(&algorithm.sign(&salted, "Client Key")),
-            server_key: algorithm.sign(&salted, "Server Key"),
+            stored_key: algorithm.digest(&algorithm.sign(salted, "Client Key")),
+            server_key: algorithm.sign(salted, SERVER_KEY),
         }
     }
 
-    pub(super) fn of(user: &UserInfo, algorithm: Algorithm) -> Option<Self> {
+    /// Whether it was made from this password. Takes milliseconds.
+    pub fn matches(&self, password: &[u8]) -> bool {
+        let Some(iterations) = NonZero::new(self.iterations) else { return false };
+        let mut salted = vec![0; self.algorithm.key_bytes()];
+        ring::pbkdf2::derive(self.algorithm.pbkdf2(), iterations, &self.salt, password, &mut salted);
+        let key = ring::hmac::Key::new(self.algorithm.hmac(), &salted);
+        ring::hmac::verify(&key, SERVER_KEY.as_bytes(), &self.server_key).is_ok()
+    }
+
+    pub fn of(user: &UserInfo, algorithm: Algorithm) -> Option<Self> {
         StoredPassword::parse(&user.hash).verifiers.iter().find(|it| it.starts_with(algorithm.name()))?.parse().ok()
     }
 

@@ -1,5 +1,6 @@
 //! Tests of authentication and authorization.
 
+mod acls;
 mod gate;
 mod http_authorization;
 mod names;

@@ -376,6 +376,8 @@ pub enum MetaCommand {
     DeleteSuperStream { vhost: String, exchanges: Vec<String>, partitions: Vec<QueueId> },
     /// Changes Kafka topics. `silent` is as for `CreateSuperStream`. Used from [`MachineVersion::KAFKA`] on.
     Topics { command: TopicCommand, silent: Vec<MemberId> },
+    /// Changes Kafka's ACLs or credentials. Used from [`MachineVersion::KAFKA_ACLS`] on.
+    KafkaAccess { command: super::KafkaAccessCommand },
 }
 
 // Tag 43 belonged to a command that was removed before the first release. Never reuse it.
@@ -442,6 +444,7 @@ codec_enum!(MetaCommand, "metadata command" {
     130 => CreateSuperStream { new, silent },
     131 => DeleteSuperStream { vhost, exchanges, partitions },
     135 => Topics { command, silent },
+    140 => KafkaAccess { command },
 });
 
 /// A member that the operator wants in the cluster.
@@ -470,7 +473,7 @@ pub struct NewMember {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewUser {
     pub name: String,
-    /// The text of a [`super::StoredPassword`]. The metadata machine does not interpret it.
+    /// The text of a [`super::StoredPassword`].
     pub hash: String,
     /// Management tags, for example `administrator`.
     pub tags: Vec<String>,

@@ -1,5 +1,6 @@
 //! The metadata state machine: its state, the execution of commands, and snapshots.
 
+use super::access::kafka_access::KafkaAccess;
 use super::access::recreated_names::CreationEras;
 use super::access::vhost_and_user_settings::Tenants;
 use super::backup_recovery::archive_writers_and_switchover::ArchiveRecord;
@@ -71,6 +72,8 @@ const SNAPSHOT_WITH_PROTECTED_VHOSTS: u8 = 17;
 const SNAPSHOT_WITH_OFFSET_GAPS: u8 = 18;
 /// The snapshot format that adds the [`CompatibilityRecord`]. It is only written while the setting has a value.
 const SNAPSHOT_WITH_COMPATIBILITY: u8 = 19;
+/// The snapshot format that adds [`KafkaAccess`]. It is only written if that has something.
+const SNAPSHOT_WITH_ACLS: u8 = 20;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -104,6 +107,7 @@ pub struct MetaMachine {
     pub(super) initial_replication: InitialReplication,
     pub(super) creation_eras: CreationEras,
     pub(super) tenants: Tenants,
+    pub(super) kafka_access: KafkaAccess,
     pub(super) mqtt: MqttSessions,
     pub(super) accounts: Accounts,
     /// Global parameters by name. The values are JSON texts.
@@ -328,6 +332,7 @@ impl MetaMachine {
                 self.delete_super_stream(&vhost, &exchanges, &partitions, changes)
             }
             MetaCommand::Topics { command, silent } => self.run_topics(meta, command, &silent, changes),
+            MetaCommand::KafkaAccess { command } => self.run_kafka_access(command, changes),
             restore => self.run_restore(meta, restore, changes),
         }
     }
@@ -388,6 +393,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if self.kafka_access != KafkaAccess::default() => SNAPSHOT_WITH_ACLS,
             true if self.compatibility != CompatibilityRecord::default() => SNAPSHOT_WITH_COMPATIBILITY,
             true if !self.deleted_streams.is_empty() || !self.offset_gaps.is_empty() => SNAPSHOT_WITH_OFFSET_GAPS,
             true if !self.protected_vhosts.is_empty() => SNAPSHOT_WITH_PROTECTED_VHOSTS,
@@ -460,11 +466,14 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_COMPATIBILITY {
                 self.compatibility.encode(out);
             }
+            if format >= SNAPSHOT_WITH_ACLS {
+                self.kafka_access.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_COMPATIBILITY, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_ACLS, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { outgrown, ..MetaMachine::decode_state(version, input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -517,6 +526,9 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_COMPATIBILITY {
                 machine.compatibility = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_ACLS {
+                machine.kafka_access = Codec::decode(input)?;
             }
             Ok(machine)
         })

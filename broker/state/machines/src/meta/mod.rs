@@ -33,9 +33,13 @@ mod replies_and_changes;
 mod settings;
 mod topology;
 
+pub use access::acl::{Acl, AclOperation, AclPattern, AclResource, InvalidAcl};
+pub use access::acl_set::AclSet;
+pub use access::kafka_access::{KafkaAccessCommand, UserAcls};
 pub use access::password::StoredPassword;
 pub use access::quotas::Quotas;
 pub use access::recreated_names::AccessEra;
+pub use access::scram_credentials::CredentialChange;
 pub use access::users::Permission;
 pub use access::vhost_and_user_settings::{Limits, TopicPermission, VhostDetails};
 pub use backup_recovery::archive_writers_and_switchover::{

@@ -57,7 +57,7 @@ codec_enum!(MemberLifecycle, "standing" { 1 => Present, 2 => Leaving, 3 => Repla
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserInfo {
-    /// The text of a [`super::StoredPassword`]. The metadata machine does not interpret it.
+    /// The text of a [`super::StoredPassword`].
     pub hash: String,
     pub tags: Vec<String>,
 }

@@ -13,6 +13,8 @@ pub struct StoredPassword<'a> {
 }
 
 impl<'a> StoredPassword<'a> {
+    pub(super) const SCRAM_PREFIX: &'static str = "$scram$";
+
     pub fn parse(text: &'a str) -> Self {
         let mut lines = text.split('\n');
         Self { hash: lines.next().unwrap_or_default(), verifiers: lines.collect() }
@@ -20,6 +22,11 @@ impl<'a> StoredPassword<'a> {
 
     pub fn drop_verifiers(text: &mut String) {
         text.truncate(StoredPassword::parse(text).hash.len());
+    }
+
+    /// Kafka's requests send no password to hash. The last verifier that they have set serves as the hash.
+    pub fn verifier_as_hash(&self) -> Option<&'a str> {
+        self.hash.strip_prefix(Self::SCRAM_PREFIX)
     }
 
     /// Whether `mosquitto_passwd` has made the hash, with SHA-512 or PBKDF2.

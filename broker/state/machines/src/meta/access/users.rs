@@ -138,6 +138,7 @@ impl MetaMachine {
             self.creation_eras.user_deleted(name, self.version);
         }
         self.tenants.user_deleted(name);
+        self.kafka_access.user_deleted(name);
         self.free_mqtt_sessions_of_user(name);
         for vhost in self.vhosts.values_mut() {
             vhost.remove_permissions_of(name);

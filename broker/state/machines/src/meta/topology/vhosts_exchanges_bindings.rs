@@ -93,6 +93,7 @@ impl MetaMachine {
             self.creation_eras.vhost_deleted(name, self.version);
         }
         self.tenants.vhost_deleted(name);
+        self.kafka_access.vhost_deleted(name);
         self.traced.remove(name);
         self.protected_vhosts.remove(name);
         self.links.vhost_deleted(name);
