@@ -116,6 +116,32 @@ class OfService(WithProviders):
         running().accounts[user].topics = pattern.replace("{username}", re.escape(user))
 
 
+class OfAcls(WithProviders):
+    """Its users have Kafka's ACLs, and no patterns."""
+
+    fields: ClassVar = {"password_hash": HASH}
+    OPERATIONS: ClassVar = {"read": ["Read"], "write": ["Write"], "configure": ["Create", "Delete", "Alter", "AlterConfigs"]}
+
+    def expel(self, user: str) -> None:
+        self.cluster.api("DELETE", "holdfast", "acls", self.vhost, user)
+
+    def permit(self, user: str, **patterns: str) -> None:
+        """A permission that is named allows nothing."""
+        allowed = [it for permission, operations in self.OPERATIONS.items() if permission not in patterns for it in operations]
+        acls = [{"resource_type": kind, "name": "*", "operation": it} for kind in ("topic", "group", "transactionalId") for it in allowed]
+        acls.append({"resource_type": "cluster", "operation": "IdempotentWrite"})
+        self.cluster.api("PUT", "holdfast", "acls", self.vhost, user, body={"acls": acls})
+
+
+class KafkaByAcls(Kafka):
+    tenant = OfAcls
+
+    @classmethod
+    def ways(cls, column: str) -> list[Callable[[Any], Any]]:
+        """No ACL allows a reassignment, and nearly any allows fetching offsets."""
+        return [it for it in super().ways(column) if it not in (Kafka.reassign, Kafka.committed)]
+
+
 class OneWay(Client):
     """After its login, it is a stored user like any other."""
 
@@ -154,4 +180,4 @@ class ActiveDirectory(OneWay, Amqp):
 
 # Each request must ask the service before it is handled, so these rows take every way.
 BY_SERVICE = tuple(type(f"{it.__name__}ByService", (it,), {"tenant": OfService, "lacks": it.lacks | OF_A_PROVIDER}) for it in ALL)
-LOGINS = (Scram, MosquittoUser, AlternativeName, CognitoToken, ActiveDirectory, *BY_SERVICE)
+LOGINS = (Scram, KafkaByAcls, MosquittoUser, AlternativeName, CognitoToken, ActiveDirectory, *BY_SERVICE)

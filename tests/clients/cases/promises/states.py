@@ -438,6 +438,23 @@ class HttpPause(State):
             same(client.channel.basic_get("q")[2], b"a")
 
 
+class KafkaAcls(State):
+    """An ACL and a credential that were set over Kafka."""
+
+    lacks: ClassVar = NO_MESSAGES
+
+    def fill(self) -> None:
+        with Kafka(self.login) as client:
+            client.create_topic("log")
+            client.create_acls()
+            client.set_credential()
+
+    def check(self) -> None:
+        with Kafka(self.login) as admin, Scram(self.tenant.login("granted")) as client:
+            same([(it.principal, it.name, it.operation.name) for it in admin.describe_acls()], [("User:granted", "lo", "WRITE")])
+            client.publish()
+
+
 class Passwords(State):
     """SCRAM verifiers, and a hash of Mosquitto."""
 
@@ -484,7 +501,7 @@ class HttpProtection(State):
 
 ALL: tuple[type[State], ...] = (
     *(AmqpMessages, AmqpDelayed, AmqpInTransit, AmqpStreamOffset, Amqp1Messages),
-    *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction),
+    *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction, KafkaAcls),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),
     *(StompSubscription, ShovelBacklog, Passwords, HttpDefinitions, HttpProtection),

@@ -19,7 +19,7 @@ from typing import Any
 import pika
 import pytest
 
-from cases.promises.logins import BY_SERVICE, LOGINS
+from cases.promises.logins import BY_SERVICE, LOGINS, KafkaByAcls
 from cases.promises.protocols import ALL, Amqp, Amqp1, Client, Http, Kafka, Mqtt
 from cases.promises.tenant import Login
 from harness import TIMEOUT
@@ -372,6 +372,30 @@ class Audit(EachWay):
         login = self.tenant.user()
         self.allowed(protocol(login), way)
         self.tenant.audited(user=login.user, vhost=login.vhost, outcome="success")
+
+
+@column([KafkaByAcls])
+class Administrator(EachWay):
+    """All permissions together do not let a user manage ACLs or credentials."""
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        login = self.tenant.user(tags="policymaker")
+        self.tenant.put("permissions", login.user, {"configure": ".*", "write": ".*", "read": ".*"})
+        self.denied(protocol(login), way)
+        self.allowed(protocol(self.tenant.user(tags="administrator")), way)
+
+
+@column([Http])
+class AclRoutes(Guard):
+    def cell(self, _: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user(tags="policymaker,monitoring")
+        own = "acls", login.vhost, login.user
+        for method, *path in ("PUT", *own), ("GET", *own), ("GET", "acls"), ("GET", "users", login.user, "acls"), ("DELETE", *own):
+            body = {"acls": [{"resource_type": "topic", "name": "*", "operation": "All"}]} if method == "PUT" else None
+            self.assertEqual(self.cluster.ask(method, "holdfast", *path, body=body, login=f"{login.user}:{login.password}")[0], 401)
+            self.cluster.api(method, "holdfast", *path, body=body)
+        self.tenant.audited(action="http.put", object=f"/api/holdfast/{'/'.join(own)}", outcome="success")
 
 
 @column([Http])

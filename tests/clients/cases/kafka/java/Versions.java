@@ -73,6 +73,8 @@ public class Versions {
         var api = ApiKeys.forId(((Struct) offered).getShort("api_key"));
         // These need content, so real clients cover them.
         if (api.name.matches("Sasl.*|Produce|WriteTxnMarkers")) continue;
+        // test_authorizer.py compares these, with a Kafka that has an authorizer.
+        if (api.name.matches(".*Acls|.*ScramCredentials|DescribeClientQuotas")) continue;
         for (short version = api.oldestVersion(); version <= ((Struct) offered).getShort("max_version"); version++) {
           text = api == ApiKeys.DELETE_TOPICS ? "absent" : api == ApiKeys.METADATA && version < 4 ? args[2] : topic;
           String ours = codes(args[0], api, version), theirs = codes(args[1], api, version);

@@ -4,7 +4,19 @@ import contextlib
 from typing import Any, ClassVar
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, OffsetSpec
+from confluent_kafka.admin import (
+    AclBinding,
+    AclBindingFilter,
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    NewTopic,
+    OffsetSpec,
+    ScramCredentialInfo,
+    ScramMechanism,
+    UserScramCredentialUpsertion,
+)
 
 from cases.promises.protocols.client import Client, RefusedError, way
 from harness import HOST, TIMEOUT, kafka_requests
@@ -159,6 +171,37 @@ class Kafka(Client):
 
     def delete_group(self) -> None:
         done(self.admin().delete_consumer_groups(["group"]))
+
+    @way("Administrator")
+    def create_acls(self) -> None:
+        done(self.admin().create_acls([AclBinding("TOPIC", "lo", "PREFIXED", "User:granted", "*", "WRITE", "ALLOW")]))
+
+    def ask(self, key: int, version: int, body: bytes, code_at: int) -> None:
+        login = f"\0{self.login.vhost}:{self.login.user}\0{self.login.password}".encode()
+        if code := int.from_bytes(kafka_requests.ask(self.login.ports["kafka"], key, version, body, login)[code_at : code_at + 2]):
+            check(KafkaError(code))
+
+    @way("Administrator")
+    def list_acls(self) -> None:
+        """librdkafka 2.16 does not report that this request is denied, also by Kafka."""
+        self.ask(29, 1, b"\1\xff\xff\1\xff\xff\xff\xff\1\1", code_at=4)
+
+    def describe_acls(self) -> Any:
+        return self.admin().describe_acls(AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY")).result(TIMEOUT)
+
+    @way("Administrator")
+    def delete_acls(self) -> None:
+        done(self.admin().delete_acls([AclBindingFilter("ANY", None, "ANY", "User:granted", None, "ANY", "ANY")]))
+
+    @way("Administrator")
+    def set_credential(self) -> None:
+        info = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096)
+        done(self.admin().alter_user_scram_credentials([UserScramCredentialUpsertion("granted", info, self.login.password.encode())]))
+
+    @way("Administrator")
+    def describe_credentials(self) -> None:
+        """librdkafka 2.16 crashes if this request is denied, also by Kafka."""
+        self.ask(50, 0, bytes(3), code_at=5)
 
     @way("Configure", "MaxQueues", "Audit")
     def create_topic(self, name: str = "new", config: dict[str, str] | None = None) -> None:
