@@ -14,6 +14,7 @@ import servers
 from apache_kafka import PARTITIONS, Run, Target, Tools
 from clusters import MEMBERS
 from figures import ratios, report
+from harness.brokers import Broker
 from members import Members, chill
 from suite import Given, Measure, Option, Suite
 
@@ -23,6 +24,7 @@ KIB = 1024
 STEADY_RATE = 2000
 FIRST_RECORDS = 10_000
 FIRST_TRANSACTIONS, TRANSACTION_RECORDS = 100, 100
+ACLS = 10_000
 
 # A turn gets a target, its topic, and its last run if there was one.
 Turn = Callable[[Target, str, Run | None], Run]
@@ -108,6 +110,27 @@ class Bench:
                 self.tools.transact(targets[-1], topic, FIRST_TRANSACTIONS, PARTITIONS, KIB)
         show_rates("transactions", self.take_turns(targets, turn), {KAFKA: 1}, "transactions/s")
 
+    def acls(self) -> None:
+        """One cluster has no ACLs and many in turns. All are the producer's, and only one prefix allows its topic."""
+        target, api = self.targets[0], Broker(HOLDFAST, [], [self.members.described[0]["management"]], self.members.log).api
+
+        def authorize(acls: list[dict[str, str]]) -> None:
+            api("PUT", "holdfast", "acls", "/", "guest", body={"acls": acls})
+            api("PUT", "permissions", "/", "guest", body={"configure": ".*", "write": "" if acls else ".*", "read": ".*"})
+
+        with self.tools.topic(target) as topic:
+            names = [topic[:1], *(f"{topic[: number % 8]}-{number}" for number in range(1, ACLS))]
+            many = [{"resource_type": "topic", "name": it, "pattern_type": "literal" if at % 2 else "prefix", "operation": "Write"} for at, it in enumerate(names)]
+            turns = [(HOLDFAST, many), ("no ACLs", [])]
+            runs: Runs = {name: [] for name, _ in turns}
+            first = self.flood(target, topic, self.flood(target, topic, None, KIB), KIB)
+            for number in range(self.given.rounds):
+                for name, acls in turns[:: -1 if number % 2 else 1]:
+                    authorize(acls)
+                    runs[name].append(self.flood(target, topic, first, KIB))
+            authorize([])
+        show_rates(f"{ACLS:,} ACLs", runs, {"no ACLs": 0.97})
+
     def catch_up(self, part: str, is_cached: bool) -> None:
         def read(target: Target, topic: str, _: Run | None) -> Run:
             if not is_cached:
@@ -168,6 +191,7 @@ PARTS = {
     "disk": Part("a consumer catches up from the disk", lambda it: it.catch_up("disk", False)),
     "latency": Part(f"produce latency at {STEADY_RATE:,} records a second", Bench.latency),
     "memory": Part("peak resident memory of all brokers in the parts above", Bench.memory),
+    "acls": Part(f"one producer with {ACLS:,} ACLs, compared with none; only Holdfast", Bench.acls),
     "failover": Part("a partition's leader is killed, while a client of another member produces", Bench.failover),
 }
 
