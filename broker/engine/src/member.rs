@@ -570,6 +570,7 @@ impl Member {
         metrics.waiting_connections = self.clients.logins.admission.waiting_count() as u64;
         self.cluster.count_cluster(&mut metrics);
         metrics.queues_lacking_replicas = queues_lacking_replicas(self.cluster.member_view());
+        metrics.commit_us = self.cx.commit_latency.mean(self.cx.now).map(|mean| mean.as_micros() as u64);
         metrics.slow = self.cluster.slowness.own_cause();
         self.cluster.time.count_clocks(&mut metrics, &self.cx);
         self.backup_recovery.archive.shipping.count(&mut metrics, &self.cx);

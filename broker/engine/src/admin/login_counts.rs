@@ -19,8 +19,7 @@ impl Member {
 
     pub(super) fn login_report(&self) -> LoginReport {
         let metrics = &self.cx.metrics;
-        let clients = LoginCounts { accepted: metrics.logins_accepted, refused: metrics.logins_refused };
-        LoginReport { clients, http: metrics.http_logins }
+        LoginReport { clients: metrics.logins, http: metrics.http_logins }
     }
 
     pub(super) fn ask_for_logins(&mut self, request: AdminRequestId, name: &str) -> Result<(), AdminError> {

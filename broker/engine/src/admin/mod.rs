@@ -19,6 +19,7 @@
 
 mod access_reports;
 mod authorize_queue_access;
+pub(crate) mod availability;
 mod browse_stream;
 mod canary_queues;
 mod conditional_delete;
@@ -33,6 +34,7 @@ mod message_flow_report;
 mod pause_and_inspect_queue;
 pub(crate) mod queue_and_client_stats;
 pub(crate) mod queue_and_policy_reports;
+pub(crate) mod rankings;
 mod reports;
 mod request_cost;
 pub mod request_reply_pairs;

@@ -158,7 +158,7 @@ impl Member {
     }
 
     /// The queues that this member leads or has alone, each with its group and machine. With `only`, those among these.
-    fn led_queues(&self, only: Option<&[QueueId]>) -> Vec<(RaftGroupId, &QueueMachine, QueueId)> {
+    pub(super) fn led_queues(&self, only: Option<&[QueueId]>) -> Vec<(RaftGroupId, &QueueMachine, QueueId)> {
         let own = self.cluster.local.transient_group();
         let machine_of = |group| self.leaders.queue_machine(group, &self.cluster);
         let Some(only) = only else {

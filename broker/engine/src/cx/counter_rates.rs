@@ -31,6 +31,7 @@ fn totals(metrics: &Metrics) -> [u64; COUNTERS] {
 
 impl Cx {
     pub(crate) fn tick_rates(&mut self) {
+        self.user_activity.tick(self.now);
         for (meter, total) in self.rates.0.iter_mut().zip(totals(&self.metrics)) {
             meter.add(total.saturating_sub(meter.total), self.wall_ms);
         }

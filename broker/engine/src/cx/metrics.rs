@@ -3,7 +3,8 @@
 use holdfast_admin_types::SlowCause;
 use holdfast_replica::LogTotals;
 
-use crate::stats::{LagSummary, LinkTotals, LoginCounts, ProducerStats, StreamDiskUsage};
+use crate::cx::latencies::LatencyHistogram;
+use crate::stats::{LagSummary, LinkTotals, LoginCounts, PerProtocol, ProducerStats, StreamDiskUsage};
 
 /// Counters since the member's start, and stats of its present state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,9 +33,10 @@ pub struct Metrics {
     pub channels_closed: u64,
     pub connections_opened: u64,
     pub connections_closed: u64,
-    /// Log-ins of AMQP clients.
-    pub logins_accepted: u64,
-    pub logins_refused: u64,
+    pub published_by_protocol: PerProtocol<u64>,
+    pub delivered_by_protocol: PerProtocol<u64>,
+    pub confirm_latency: PerProtocol<LatencyHistogram>,
+    pub logins: PerProtocol<LoginCounts>,
     pub http_logins: LoginCounts,
     /// Declarations of queues by clients here, even if the queue existed.
     pub queues_declared: u64,
@@ -44,6 +46,8 @@ pub struct Metrics {
     pub queues_deleted: u64,
     /// The recent average time until a write is durable.
     pub write_us: u64,
+    /// The recent average time from proposing a queue's entry here until it is applied. `None` without such entries.
+    pub commit_us: Option<u64>,
     /// Sums over all replicas here.
     pub raft: LogTotals,
     /// Messages from queues led here that were dead-lettered because a consumer rejected them.
@@ -150,7 +154,14 @@ pub struct Metrics {
     pub kafka_producers: ProducerStats,
 }
 
-/// Deliveries to clients here. `acked` means that the client must acknowledge, and `got` that it used `basic.get`.
+impl Metrics {
+    pub fn logins_accepted(&self) -> u64 {
+        self.logins.labelled().map(|(_, counts)| counts.accepted).sum()
+    }
+}
+
+/// Deliveries to clients here, except for Kafka's. `acked` means that the client must acknowledge, and `got` that it used
+/// `basic.get`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deliveries {
     pub consumed_acked: u64,

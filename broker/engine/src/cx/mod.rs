@@ -4,10 +4,12 @@
 
 pub(crate) mod config;
 mod counter_rates;
+pub(crate) mod latencies;
 pub(crate) mod memory_budgets;
 pub(crate) mod metrics;
 pub(crate) mod rng;
 mod stream_delivery_counts;
+mod user_activity;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -21,9 +23,11 @@ use crate::io::{Event, Output, Severity};
 use crate::log_subject::Subject;
 use config::MemberConfig;
 use counter_rates::CounterRates;
+use latencies::RecentLatency;
 use metrics::Metrics;
 use rng::Rng;
 use stream_delivery_counts::StreamTraffic;
+use user_activity::UserActivity;
 
 /// From one tick of a member to the next, unless that is late.
 pub(crate) const TICK: Duration = Duration::from_millis(50);
@@ -40,6 +44,8 @@ pub(crate) struct Cx {
     pub(crate) outputs: VecDeque<Output>,
     pub(crate) metrics: Metrics,
     rates: CounterRates,
+    pub(crate) commit_latency: RecentLatency,
+    pub(crate) user_activity: UserActivity,
     pub(crate) process: Option<crate::stats::ProcessStats>,
     pub(crate) stream_traffic: BTreeMap<QueueId, StreamTraffic>,
     pub(crate) started: Instant,
@@ -68,6 +74,8 @@ impl Cx {
             outputs,
             metrics,
             rates: CounterRates::default(),
+            commit_latency: RecentLatency::default(),
+            user_activity: UserActivity::default(),
             process: None,
             stream_traffic: BTreeMap::new(),
             started: now,

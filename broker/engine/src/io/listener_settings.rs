@@ -33,6 +33,14 @@ pub struct Listener {
     pub max_clean_session_bytes: u64,
     pub offline: OfflineRules,
     pub client_id_rule: Option<ClientIdRule>,
+    pub sasl: Option<SaslRules>,
+}
+
+/// Restricts the logins at one Kafka listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SaslRules {
+    pub mechanisms: Vec<String>,
+    pub excluded_users: Vec<String>,
 }
 
 /// What the id of an MQTT client must be equal to.

@@ -270,9 +270,8 @@ impl Part {
         }
         let cx = &mut *context.cx;
         if let Some(endpoint) = context.clients.connections.endpoint_mut(context.conn).filter(|_| self.records > 0) {
-            cx.metrics.delivered += self.records;
             cx.stream_traffic.entry(stream.queue).or_default().count_deliveries(self.records, false, cx.wall_ms);
-            endpoint.traffic.delivered.add(self.records, cx.wall_ms);
+            endpoint.count_deliveries(self.records, cx);
         }
         let stable_end = match reader.isolation {
             _ if told.uncommitted.is_none() => end,

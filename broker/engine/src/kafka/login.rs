@@ -164,7 +164,10 @@ impl Login {
         Ok(())
     }
 
-    fn begin(&mut self, awaited: Awaited, presented: PresentedLogin, context: &mut RequestContext<'_>) {
+    fn begin(&mut self, awaited: Awaited, mut presented: PresentedLogin, context: &mut RequestContext<'_>) {
+        if self.client.listener.sasl.as_ref().is_some_and(|rules| rules.excluded_users.contains(&presented.name)) {
+            presented.credential = LoginCredential::Excluded;
+        }
         (self.step, self.until) = (Step::InProgress(awaited), context.cx.now + context.cx.config.login_timeout);
         let Clients { logins, connections, .. } = context.clients;
         logins.authenticate(context.conn, presented, connections, context.cluster, context.cx);
@@ -185,11 +188,17 @@ impl Login {
         let mut offered = Vec::from(sasl_credential_parsing::Mechanism::ALL);
         offered
             .retain(|it| context.cx.config.offers_scram || !matches!(it, sasl_credential_parsing::Mechanism::Scram(_)));
+        if let Some(rules) = &self.client.listener.sasl {
+            offered.retain(|it| rules.mechanisms.iter().any(|name| name == it.name()));
+        }
         let known = offered.iter().copied().find(|mechanism| mechanism.name() == asked);
         let code = if known.is_some() { Code::NONE } else { Code::UNSUPPORTED_SASL_MECHANISM };
         let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
         send(Response::SaslHandshake(SaslHandshakeResponse { code, mechanisms }).encode(header), context);
-        let why = "its SASL mechanism is not supported: use PLAIN or OAUTHBEARER, or SCRAM with authentication.scram";
+        let why = match self.client.listener.sasl {
+            Some(_) => "its SASL mechanism is not enabled for this listener",
+            None => "its SASL mechanism is not supported: use PLAIN or OAUTHBEARER, or SCRAM with authentication.scram",
+        };
         let mechanism = known.ok_or_else(|| context.deny_login(why))?;
         (self.step, self.until) = (Step::Agreed { mechanism, is_bare: header.version == 0 }, context.cx.now + WITHIN);
         Ok(())

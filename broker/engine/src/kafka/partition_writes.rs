@@ -26,6 +26,7 @@ use super::transaction_verification::transaction_of;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::cluster::disk_alarm_scope::{Destination, alarm_for};
 use crate::peer_protocol::stream_reads::StreamId;
+use crate::stats::ClientProtocol;
 
 /// Clients that ask for no acknowledgement of replicas may send a timeout of 0.
 const MIN_TIMEOUT_MS: i32 = 1_000;
@@ -48,6 +49,7 @@ pub(super) struct Writes {
     topics: Vec<OfTopic<Part>>,
     /// By the numbers of the commands.
     replies: BTreeMap<u64, Option<QueueReply>>,
+    began: Instant,
     until: Instant,
     /// For each command that has deleted records: the questions that tell the other gateways, until they respond.
     announcements: BTreeMap<u64, Vec<u64>>,
@@ -126,6 +128,9 @@ pub(super) fn produce(
     };
     let write = send(target_of(stream, context.cluster), command, bytes, context)?;
     context.clients.connections.count_published(bytes, context.cx);
+    if let Some(endpoint) = context.clients.connections.endpoint(context.conn) {
+        endpoint.count_publishes(records, context.cx);
+    }
     let metrics = &mut context.cx.metrics;
     for counter in [&mut metrics.published, &mut metrics.published_with_confirm, &mut metrics.routed] {
         *counter += records;
@@ -138,7 +143,7 @@ impl Writes {
         let sent = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|part| &part.write);
         let replies = sent.map(|write| (write.number, None)).collect();
         let until = now + Duration::from_millis(timeout_ms.max(MIN_TIMEOUT_MS) as u64);
-        Writes { topics, replies, until, announcements: BTreeMap::new(), is_silent: false, throttle_ms: 0 }
+        Writes { topics, replies, began: now, until, announcements: BTreeMap::new(), is_silent: false, throttle_ms: 0 }
     }
 
     pub(super) fn produce(
@@ -201,6 +206,10 @@ impl Writes {
             None => Err(Code::REQUEST_TIMED_OUT),
         }?;
         context.cx.metrics.confirmed += write.records;
+        if !self.is_silent {
+            let latency = context.cx.now.since(self.began);
+            context.cx.metrics.confirm_latency[ClientProtocol::Kafka].observe(latency, write.records);
+        }
         if let Some(endpoint) = context.clients.connections.endpoint_mut(context.conn) {
             endpoint.traffic.published.add(write.records, context.cx.wall_ms);
         }

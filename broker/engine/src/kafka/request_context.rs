@@ -26,6 +26,7 @@ use crate::io::kafka_background_jobs::Holder;
 use crate::peer_protocol::kafka::KafkaQuery;
 use crate::peer_protocol::raft_group_ids::group_of;
 use crate::peer_protocol::stream_reads::StreamId;
+use crate::stats::ClientProtocol;
 
 #[derive(Default)]
 pub(super) struct KafkaShared {
@@ -125,7 +126,7 @@ impl RequestContext<'_> {
         let endpoint = connections.endpoint(self.conn);
         let record = endpoint.and_then(|it| it.audit(AuditLevel::Changes, AuditRecord::LOGIN, self.cx));
         connections.audit.record(record, AuditOutcome::Denied, why);
-        self.cx.metrics.logins_refused += 1;
+        self.cx.metrics.logins[ClientProtocol::Kafka].refused += 1;
         CloseReason::LoginDenied(why.to_owned())
     }
 

@@ -43,6 +43,8 @@ pub(crate) struct LedRaftGroup {
     applied_at: Instant,
     /// The index of the last proposed entry, until it is applied.
     in_flight: Option<u64>,
+    /// One entry at a time is a sample of the commit latency.
+    timed: Option<TimedEntry>,
     /// Payloads that the replica host could not accept yet.
     refused: VecDeque<Bytes>,
     refused_bytes: usize,
@@ -50,6 +52,11 @@ pub(crate) struct LedRaftGroup {
     pub(super) configured: BTreeMap<QueueId, (QueueSettings, QueueLimits)>,
     /// The same for the rules of its streams.
     pub(super) stream_rules: BTreeMap<QueueId, StreamRules>,
+}
+
+struct TimedEntry {
+    index: u64,
+    proposed_at: Instant,
 }
 
 #[derive(Default)]
@@ -285,6 +292,7 @@ impl Leaders {
             match host.propose(group, payload.clone()) {
                 Ok(proposal) => {
                     leading.in_flight = Some(proposal.index);
+                    leading.timed.get_or_insert(TimedEntry { index: proposal.index, proposed_at: cx.now });
                     leading.refused_bytes -= payload.len();
                     cx.metrics.proposals += 1;
                 }
@@ -498,6 +506,9 @@ impl Leaders {
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
             leading.applied_at = cx.now;
             leading.in_flight.take_if(|proposed| *proposed <= index);
+            if let Some(timed) = leading.timed.take_if(|timed| timed.index <= index) {
+                cx.commit_latency.observe(cx.now.since(timed.proposed_at), cx.now);
+            }
         } else {
             impossible!("each group that is led here has the state of a leader");
         }

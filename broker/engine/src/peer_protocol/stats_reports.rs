@@ -7,12 +7,12 @@ use holdfast_machines::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_machines::ids::{ConsumerId, MessageRef, QueueId, SessionId};
 
 use crate::stats::{
-    CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
-    ConnectionCounts, ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeStats, Growth, Inspection,
-    InspectionResult, LeaderQueueStats, LoginCounts, LoginReport, MemberCounters, MemberResources, MemberStats,
-    MessagePaths, OwnLink, OwnerMemoryUsage, PathDeliveries, PathEnd, ProcessStats, QueueUsage, Rate, ReaderCounts,
-    ReaderPosition, RepairReport, Sample, SessionReport, SocketDetails, StreamDiskUsage, ThreadStats, TlsDetails,
-    Uncommitted, WaitingMessage, ZoneRisk,
+    CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails,
+    ClientProtocol, ClientReport, ConnectionCounts, ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeStats,
+    Growth, Inspection, InspectionResult, LeaderQueueStats, LoginCounts, LoginReport, MemberCounters, MemberResources,
+    MemberStats, MessagePaths, OwnLink, OwnerMemoryUsage, PathDeliveries, PathEnd, PerProtocol, ProcessStats,
+    QueueUsage, Rate, ReaderCounts, ReaderPosition, RepairReport, Sample, SessionReport, SocketDetails,
+    StreamDiskUsage, ThreadStats, TlsDetails, Uncommitted, WaitingMessage, ZoneRisk,
 };
 
 /// A question to a member, which it answers with a report.
@@ -209,6 +209,23 @@ impl Codec for PathEnd {
             3 => Ok(Self::Connection { conn: Codec::decode(input)? }),
             tag => Err(DecodeError::UnknownTag { what: "end of the paths of messages", tag }),
         }
+    }
+}
+
+/// By label, so that a later release can add a protocol.
+impl Codec for PerProtocol<LoginCounts> {
+    fn encode(&self, out: &mut Writer) {
+        self.labelled().map(|(label, counts)| (label.to_owned(), *counts)).collect::<Vec<_>>().encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let mut all = Self::default();
+        for (label, counts) in Vec::<(String, LoginCounts)>::decode(input)? {
+            if let Some(protocol) = ClientProtocol::ALL.into_iter().find(|it| it.label() == label) {
+                all[protocol] = counts;
+            }
+        }
+        Ok(all)
     }
 }
 

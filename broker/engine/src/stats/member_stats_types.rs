@@ -61,8 +61,7 @@ pub struct RepairReport {
 /// The logins at one member since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LoginReport {
-    /// In all messaging protocols.
-    pub clients: LoginCounts,
+    pub clients: super::PerProtocol<LoginCounts>,
     pub http: LoginCounts,
 }
 

@@ -6,12 +6,14 @@
 //! | `version_gated_stats` | the stats that members of machine version 8 do not know |
 //! | `client_memory_usage` | who holds what |
 //! | `queue_inspection_types` | the unacknowledged messages and the message groups of a queue |
+//! | `per_protocol` | a value for each protocol |
 //! | `rate` | a count, and how fast it grows |
 
 mod client_memory_usage;
 mod client_report_types;
 mod member_stats_types;
 mod message_flow_types;
+mod per_protocol;
 mod queue_inspection_types;
 mod queues_and_exchanges;
 mod quotas;
@@ -31,6 +33,7 @@ pub use holdfast_admin_types::{
 };
 pub use member_stats_types::{LoginCounts, LoginReport, MemberStats, RepairReport, ZoneRisk};
 pub use message_flow_types::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
+pub use per_protocol::{ClientProtocol, PerProtocol};
 pub use queue_inspection_types::{Inspection, InspectionResult};
 pub use queues_and_exchanges::{ExchangeStats, LeaderQueueStats, SHOWN_BYTES, Sample, WaitingMessage};
 pub use quotas::{QuotaUse, Tenant};

@@ -191,7 +191,7 @@ fn each_member_counts_what_its_clients_do() {
     let counts = [it.connections_opened, it.connections_closed, it.channels_closed, it.queues_created, it.returned];
     assert_eq!((all.len(), counts.map(|it| it.total), it.confirmed.total), (3, [1; 5], 2));
     assert!(it.uptime_ms >= 2000 && it.confirmed.per_1000_s > 0, "{it:?}");
-    assert_eq!(cluster.member(1).metrics().logins_accepted, 1);
+    assert_eq!(cluster.member(1).metrics().logins_accepted(), 1);
 }
 
 #[test]

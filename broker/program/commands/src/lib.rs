@@ -10,6 +10,7 @@ mod cluster_client;
 pub mod dev;
 pub mod discard_diverged;
 pub mod inspect_journal;
+pub mod kafka_tools;
 pub mod migrate;
 pub mod mosquitto;
 mod offset_gap_option;

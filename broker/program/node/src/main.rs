@@ -15,7 +15,7 @@ use holdfast_commands::inspect_journal::{self, JournalCommand};
 use holdfast_commands::migrate::{self, MigrateArgs};
 use holdfast_commands::rabbitmqctl::{self, Tool};
 use holdfast_commands::recovery::cluster::{self, RecoverCommand};
-use holdfast_commands::{dev, discard_diverged, mosquitto, pre_stop, reload, single_node};
+use holdfast_commands::{dev, discard_diverged, kafka_tools, mosquitto, pre_stop, reload, single_node};
 use holdfast_server::config::Config;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::{logging, lossy_stderr_writer};
@@ -128,6 +128,9 @@ fn main() -> ExitCode {
     let called = std::env::args_os().next().map(PathBuf::from).unwrap_or_default();
     if let Some(tool) = called.file_name().and_then(|name| Tool::named(name.to_str()?)) {
         return rabbitmqs(tool);
+    }
+    if let Some(code) = kafka_tools::run(&called) {
+        return code;
     }
     let mut words: Vec<_> = std::env::args_os().collect();
     if called.ends_with(SERVER) {

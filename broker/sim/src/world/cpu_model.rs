@@ -101,7 +101,7 @@ fn steps_so_far(counters: &Metrics) -> u64 {
         + counters.proposals
         + counters.commands
         + counters.delivered
-        + STEPS_OF_A_LOGIN * counters.logins_accepted
+        + STEPS_OF_A_LOGIN * counters.logins_accepted()
 }
 
 impl World {

@@ -11,7 +11,7 @@ use crate::clients::connections::traffic_stats::Traffic;
 use crate::clients::logins::mqtt_identity_rules::LoginOrigin;
 use crate::cx::Cx;
 use crate::io::{ConnId, Output, PasswordToken};
-use crate::stats::SocketDetails;
+use crate::stats::{ClientProtocol, SocketDetails};
 
 #[derive(Debug, Default)]
 pub(crate) struct Endpoint {
@@ -20,6 +20,8 @@ pub(crate) struct Endpoint {
     pub(crate) peer: String,
     /// The name that lists and the audit log show.
     pub(crate) protocol: &'static str,
+    /// Under which metrics count it.
+    pub(crate) counted_as: ClientProtocol,
     pub(crate) plain_port: bool,
     pub(crate) socket: Option<Box<SocketDetails>>,
     /// When the client connected, in milliseconds since 1970.
@@ -52,6 +54,10 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     pub(crate) fn new(caller: Caller, peer: String, plain_port: bool, cx: &Cx) -> Self {
         Self { caller, peer, protocol: "AMQP 0-9-1", plain_port, connected_ms: cx.wall_ms, ..Self::default() }
+    }
+
+    pub(crate) fn set_protocol(&mut self, shown: &'static str) {
+        (self.protocol, self.counted_as) = (shown, ClientProtocol::named(shown));
     }
 
     pub(in crate::clients) fn has_lost_user(&self, meta: &MetaMachine) -> bool {

@@ -72,7 +72,7 @@ impl RawConnections {
         cx: &mut Cx,
     ) {
         let mut endpoint = Endpoint::new(Caller::Network, peer, plain_port, cx);
-        endpoint.protocol = protocol;
+        endpoint.set_protocol(protocol);
         self.all.insert(conn, RawConnection { conn, endpoint, phase: Phase::LoggingIn });
         cx.metrics.connections_opened += 1;
     }

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use holdfast_machines::time::Instant;
+
 /// With this many slots and only a few open items, an [`InFlight`] moves the open items to `aside`. Otherwise, one item
 /// that never ends would keep all later slots in memory.
 const MANY: usize = 1024;
@@ -13,21 +15,32 @@ const MANY: usize = 1024;
 /// Items nearly always end in order, so they are kept in a row of slots.
 #[derive(Debug, Default)]
 pub(crate) struct InFlight {
-    /// Open items that were moved out of the row: each item's number, which is below `base`, and how many of its parts
-    /// are open.
-    aside: BTreeMap<u64, u32>,
+    /// Open items that were moved out of the row, by their numbers, which are below `base`.
+    aside: BTreeMap<u64, Item>,
     /// The number of the item in the first slot.
     base: u64,
-    /// The number of open parts of each item from `base` on; 0 if the item has ended.
-    slots: VecDeque<u32>,
+    /// The items from `base` on.
+    slots: VecDeque<Item>,
     /// How many items in the row are open.
     open: usize,
+}
+
+#[derive(Debug)]
+struct Item {
+    /// 0 if the item has ended.
+    open_parts: u32,
+    began: Instant,
 }
 
 impl InFlight {
     /// Adds an item with this many parts, and returns its number.
     pub(crate) fn begin(&mut self, parts: u32) -> u64 {
-        self.slots.push_back(parts);
+        self.begin_timed(parts, Instant::default())
+    }
+
+    /// The same for an item that ends with [`Self::end_timed_part`].
+    pub(crate) fn begin_timed(&mut self, parts: u32, now: Instant) -> u64 {
+        self.slots.push_back(Item { open_parts: parts, began: now });
         self.open += usize::from(parts > 0);
         let number = self.next() - 1;
         self.pop_ended();
@@ -38,7 +51,7 @@ impl InFlight {
     }
 
     fn pop_ended(&mut self) {
-        while self.slots.front() == Some(&0) {
+        while self.slots.front().is_some_and(|item| item.open_parts == 0) {
             self.slots.pop_front();
             self.base += 1;
         }
@@ -48,32 +61,37 @@ impl InFlight {
     fn set_aside(&mut self) {
         let next = self.next();
         let slots = (self.base..).zip(std::mem::take(&mut self.slots));
-        self.aside.extend(slots.filter(|(_, parts)| *parts > 0));
+        self.aside.extend(slots.filter(|(_, item)| item.open_parts > 0));
         (self.base, self.open) = (next, 0);
     }
 
-    /// Ends `parts` of an item. Returns true if this has ended the item.
-    fn take(&mut self, number: u64, parts: u32) -> bool {
+    /// Ends `parts` of an item. If this has ended the item, returns when it began.
+    fn take(&mut self, number: u64, parts: u32) -> Option<Instant> {
         let Some(at) = number.checked_sub(self.base) else {
-            let Some(left) = self.aside.get_mut(&number) else { return false };
+            let left = &mut self.aside.get_mut(&number)?.open_parts;
             *left = left.saturating_sub(parts);
-            return *left == 0 && self.aside.remove(&number).is_some();
+            return if *left == 0 { self.aside.remove(&number).map(|item| item.began) } else { None };
         };
-        let Some(slot) = self.slots.get_mut(at as usize).filter(|slot| **slot > 0) else { return false };
-        *slot = slot.saturating_sub(parts);
-        let done = *slot == 0;
-        self.open -= usize::from(done);
+        let item = self.slots.get_mut(at as usize).filter(|item| item.open_parts > 0)?;
+        item.open_parts = item.open_parts.saturating_sub(parts);
+        let began = (item.open_parts == 0).then_some(item.began)?;
+        self.open -= 1;
         self.pop_ended();
-        done
+        Some(began)
     }
 
     /// Ends an item with all its parts. Returns true if it had not ended before.
     pub(crate) fn fail(&mut self, number: u64) -> bool {
-        self.take(number, u32::MAX)
+        self.take(number, u32::MAX).is_some()
     }
 
     /// Returns true if it was the last part.
     pub(crate) fn end_part(&mut self, number: u64) -> bool {
+        self.end_timed_part(number).is_some()
+    }
+
+    /// If it was the last part, returns when the item began.
+    pub(crate) fn end_timed_part(&mut self, number: u64) -> Option<Instant> {
         self.take(number, 1)
     }
 

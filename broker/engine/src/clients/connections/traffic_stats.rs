@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use holdfast_machines::ids::QueueId;
+use holdfast_machines::meta::CANARY_VHOST;
 use holdfast_machines::queue::{Delivery, Meter};
 use holdfast_session::ChannelId;
 
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
+use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::top_k_counters::TopCounters;
 use crate::clients::{Connections, Publishers};
 use crate::cluster::Cluster;
@@ -27,6 +29,26 @@ pub(crate) struct Traffic {
     pub(crate) published: Meter,
     pub(crate) delivered: Meter,
     pub(crate) acknowledged: Meter,
+}
+
+impl Endpoint {
+    pub(crate) fn count_publishes(&self, messages: u64, cx: &mut Cx) {
+        cx.metrics.published_by_protocol[self.counted_as] += messages;
+        self.count_for_user(messages, cx);
+    }
+
+    pub(crate) fn count_deliveries(&mut self, messages: u64, cx: &mut Cx) {
+        self.traffic.delivered.add(messages, cx.wall_ms);
+        cx.metrics.delivered += messages;
+        cx.metrics.delivered_by_protocol[self.counted_as] += messages;
+        self.count_for_user(messages, cx);
+    }
+
+    fn count_for_user(&self, messages: u64, cx: &mut Cx) {
+        if self.vhost != CANARY_VHOST {
+            cx.user_activity.count(&self.identity.name, messages);
+        }
+    }
 }
 
 /// The counts of one channel. Most channels only publish or only consume, and need only one of the two parts.
@@ -180,8 +202,7 @@ impl Connections {
             let is_again = u64::from(delivery.redelivered());
             all.redelivered += is_again;
             counts.count_from(delivery.queue, is_again, now_ms);
-            cx.metrics.delivered += 1;
-            client.endpoint.traffic.delivered.add(1, now_ms);
+            client.endpoint.count_deliveries(1, cx);
         }
     }
 }

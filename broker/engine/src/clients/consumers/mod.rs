@@ -326,14 +326,13 @@ impl Consumers {
         client.session.set_time(cx.now.0);
         let converted = session_delivery(&delivery, content, client, cluster);
         client.session.deliver(channel, delivery.consumer.number, converted);
-        client.endpoint.traffic.delivered.add(1, cx.wall_ms);
+        client.endpoint.count_deliveries(1, cx);
         if let Some(open) = client.channels.get_mut(&channel) {
             let counts = open.traffic.deliveries();
             let consumed = if no_ack { &mut counts.consumed_unacked } else { &mut counts.consumed_acked };
             consumed.add(1, cx.wall_ms);
             counts.count_from(delivery.queue, is_again, cx.wall_ms);
         }
-        cx.metrics.delivered += 1;
         connections.touched.insert(conn);
         if is_draining {
             return continue_drain(delivery.consumer, connections, commands, cluster);

@@ -128,7 +128,7 @@ impl Clients {
         match request {
             Request::Authenticate(credentials) => {
                 if let Some(client) = self.connections.connected.get_mut(&conn) {
-                    client.endpoint.protocol = client.session.protocol();
+                    client.endpoint.set_protocol(client.session.protocol());
                 }
                 self.logins.authenticate(conn, credentials.into(), &mut self.connections, cluster, cx)
             }

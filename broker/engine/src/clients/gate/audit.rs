@@ -21,6 +21,7 @@ use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::audit::{AuditLevel, AuditOutcome, AuditRecord};
 use crate::io::{ConnId, Output};
+use crate::stats::ClientProtocol;
 
 /// A request whose outcome is not known yet.
 struct Attempt {
@@ -68,7 +69,7 @@ impl Connections {
             AuditOutcome::Denied,
             "SASL is missing or malformed, or its mechanism is not offered",
         );
-        cx.metrics.logins_refused += 1;
+        cx.metrics.logins[ClientProtocol::named(client.session.protocol())].refused += 1;
     }
 }
 

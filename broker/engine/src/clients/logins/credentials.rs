@@ -22,6 +22,8 @@ pub(crate) enum LoginCredential {
     Anonymous,
     /// The result of an exchange that the protocol has carried out.
     Scram(Result<(), LoginRefusal>),
+    /// Whatever the client has presented, since its listener excludes the user.
+    Excluded,
 }
 
 pub(super) enum CredentialCheck {
@@ -58,6 +60,7 @@ impl LoginCredential {
         match (self, stored) {
             (Self::Password(password), _) => CredentialCheck::Password(password),
             (Self::Scram(result), _) => result.map_or_else(CredentialCheck::Refused, |()| CredentialCheck::Proven),
+            (Self::Excluded, _) => refused("this listener does not admit the user"),
             (Self::Anonymous, _) => CredentialCheck::Proven,
             (Self::Certificate, _) if plain_port => refused("a login with a certificate needs TLS"),
             (Self::Certificate, _) if name == CertifiedUser::NAMELESS => {

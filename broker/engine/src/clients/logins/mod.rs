@@ -40,12 +40,14 @@ use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::cx::Cx;
 use crate::io::audit::{AuditLevel, AuditOutcome, AuditRecord};
 use crate::io::{ConnId, Output, PasswordToken, Severity};
+use crate::stats::ClientProtocol;
 
 /// A login whose password is being checked.
 pub(super) struct PendingLogin {
     pub(super) conn: ConnId,
     pub(super) user: String,
     pub(super) peer: String,
+    pub(super) protocol: ClientProtocol,
     /// Present if the refusal is certain, and only waits for its time.
     pub(super) failure: Option<LoginRefusal>,
     /// Why the stored user of this name cannot log in from the client's address.
@@ -122,8 +124,8 @@ impl Logins {
         endpoint.login = Some(token);
         endpoint.is_of_provider = cx.config.has_password_provider && stored.is_none_or(|user| user.hash.is_empty());
         let audit = endpoint.audit(AuditLevel::Changes, AuditRecord::LOGIN, cx);
-        let (user, peer) = (endpoint.identity.name.clone(), endpoint.peer.clone());
-        self.pending.insert(token, PendingLogin { conn, user, peer, failure, wrong_host, audit });
+        let (user, peer, protocol) = (endpoint.identity.name.clone(), endpoint.peer.clone(), endpoint.counted_as);
+        self.pending.insert(token, PendingLogin { conn, user, peer, protocol, failure, wrong_host, audit });
         cx.outputs.push_back(Output::CheckPassword { token, attempt });
     }
 
@@ -134,7 +136,8 @@ impl Logins {
         connections: &mut Connections,
         cx: &mut Cx,
     ) {
-        let Some(PendingLogin { conn, user, peer, failure, wrong_host, audit }) = self.pending.remove(&token) else {
+        let Some(PendingLogin { conn, user, peer, protocol, failure, wrong_host, audit }) = self.pending.remove(&token)
+        else {
             return;
         };
         // A token names its own user, whatever name the client has sent.
@@ -146,7 +149,7 @@ impl Logins {
         };
         // A client that has not waited for its refusal is counted and logged, too.
         if let Err(refusal) = &outcome {
-            cx.metrics.logins_refused += 1;
+            cx.metrics.logins[protocol].refused += 1;
             connections.audit.record(audit, AuditOutcome::Denied, refusal.detail());
             if let Some(line) = self.refused.line(&user, &peer, cx.now.0 / 1000) {
                 let advice = connections.connected.get(&conn).and_then(|client| client.session.login_advice());
@@ -244,7 +247,7 @@ impl Connections {
     fn logged_in(&mut self, conn: ConnId, ok: bool, cx: &mut Cx) {
         let Some(endpoint) = self.endpoint_mut(conn) else { return };
         endpoint.login = None;
-        cx.metrics.logins_accepted += u64::from(ok && endpoint.caller.is_listed());
+        cx.metrics.logins[endpoint.counted_as].accepted += u64::from(ok && endpoint.caller.is_listed());
         let Some(client) = self.connected.get_mut(&conn) else {
             return self.raw.notify(conn, RawConnectionEvent::Authenticated(ok));
         };

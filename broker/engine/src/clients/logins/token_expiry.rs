@@ -34,9 +34,9 @@ impl Logins {
         self.last_token += 1;
         let token = PasswordToken(self.last_token);
         endpoint.login = Some(token);
-        let (user, peer) = (endpoint.identity.name.clone(), endpoint.peer.clone());
+        let (user, peer, protocol) = (endpoint.identity.name.clone(), endpoint.peer.clone(), endpoint.counted_as);
         let audit = endpoint.audit(AuditLevel::Changes, AuditRecord::LOGIN, cx);
-        self.pending.insert(token, PendingLogin { conn, user, peer, failure: None, wrong_host: None, audit });
+        self.pending.insert(token, PendingLogin { conn, user, peer, protocol, failure: None, wrong_host: None, audit });
         // Without a name, only a token can succeed.
         let attempt = LoginAttempt { password: Some(secret), ..LoginAttempt::default() }.into();
         cx.outputs.push_back(Output::CheckPassword { token, attempt });

@@ -220,9 +220,8 @@ impl Connections {
             body: message.body,
         };
         client.session.deliver(channel, replies.consumer, delivery);
-        client.endpoint.traffic.delivered.add(1, cx.wall_ms);
+        client.endpoint.count_deliveries(1, cx);
         open.traffic.deliveries().consumed_unacked.add(1, cx.wall_ms);
-        cx.metrics.delivered += 1;
         self.touch(conn);
         ReplyOutcome::Kept
     }

@@ -29,6 +29,7 @@ use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::InternalQueue;
 use holdfast_machines::queue::mqtt_state::Qos2Mark;
 use holdfast_machines::queue::{Provenance, QueueCommand};
+use holdfast_machines::time::Instant;
 use holdfast_machines::{Machine, MachineVersion, Publication, RouteError, planted_bug};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
@@ -275,6 +276,7 @@ impl Publishers {
             self.publish_direct_reply(conn, &routed, size, connections, cluster, cx);
         let RoutedPublish { publish, properties, .. } = routed;
         let client = connections.connected.get_mut(&conn)?;
+        client.endpoint.count_publishes(1, cx);
         if self.quotas.is_in_use() {
             let amount = Amount { messages: 1, bytes: bytes_of(&publish) as u64 };
             self.quotas.charge(client.endpoint.owner(), amount, targets.len());
@@ -287,7 +289,7 @@ impl Publishers {
         // enough disks.
         let answers = targets.iter().filter(|target| target.may_refuse).count();
         let parts = targets.len() + offers;
-        open.publishes.begin((parts + answers) as u32);
+        open.publishes.begin_timed((parts + answers) as u32, cx.now);
         if parts == 0 {
             end_without_queue(conn, &publish, is_answer, connections, cx);
             connections.block_publisher(conn, [], cluster);
@@ -393,8 +395,8 @@ impl Connections {
             }
             return;
         };
-        if open.publishes.end_part(seq - 1) {
-            self.publish_answered(conn, channel, seq, cx);
+        if let Some(began) = open.publishes.end_timed_part(seq - 1) {
+            self.publish_answered(conn, channel, seq, began, cx);
         }
     }
 
@@ -412,13 +414,13 @@ impl Connections {
         if is_refused {
             open.refused.insert(seq);
         }
-        if open.publishes.end_part(seq - 1) {
-            self.publish_answered(conn, channel, seq, cx);
+        if let Some(began) = open.publishes.end_timed_part(seq - 1) {
+            self.publish_answered(conn, channel, seq, began, cx);
         }
     }
 
     /// Confirms a publish after all its queues have answered, or nacks it if one of them was full.
-    fn publish_answered(&mut self, conn: ConnId, channel: ChannelId, seq: u64, cx: &mut Cx) {
+    fn publish_answered(&mut self, conn: ConnId, channel: ChannelId, seq: u64, began: Instant, cx: &mut Cx) {
         let Some(client) = self.connected.get_mut(&conn) else { return };
         let Some(open) = client.channels.get_mut(&channel) else { return };
         if open.refused.remove(&seq) {
@@ -430,6 +432,7 @@ impl Connections {
             client.endpoint.traffic.published.add(1, cx.wall_ms);
             open.traffic.publishes().confirmed.add(u64::from(is_confirmed), cx.wall_ms);
             cx.metrics.confirmed += u64::from(is_confirmed);
+            cx.metrics.confirm_latency[client.endpoint.counted_as].observe(cx.now.since(began), is_confirmed.into());
         }
         self.touched.insert(conn);
     }

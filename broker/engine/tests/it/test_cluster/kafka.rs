@@ -22,6 +22,7 @@ impl KafkaClient {
             anonymous_password: None,
             allowed_origins: Vec::new(),
             client_id_rule: None,
+            sasl: None,
             max_session_expiry_s: 0,
             max_clean_session_bytes: 0,
             offline: Default::default(),

@@ -16,6 +16,7 @@ pub fn connect_under(cluster: &mut Cluster, at: usize, protocol: Protocol, offli
         anonymous_password: None,
         allowed_origins: Vec::new(),
         client_id_rule: None,
+        sasl: None,
         max_session_expiry_s: 999,
         max_clean_session_bytes: 64 << 20,
         offline,

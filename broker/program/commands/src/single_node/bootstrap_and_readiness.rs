@@ -17,6 +17,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::import_definitions::DefinitionsFile;
+use super::kafka_settings::KafkaSettings;
 use super::prepare_data_dir::{Volume, is_bootstrapping};
 use super::rabbitmq_conf_mapping::{Account, Settings};
 use super::{MEMBER, PEER_ADDRESS};
@@ -26,6 +27,8 @@ use crate::rabbitmqctl::api_client::{Api, segment};
 
 /// Testcontainers waits for these words. Its module for Rust reads only the standard output.
 const STARTED: &str = "Server startup complete";
+/// Its modules for Kafka each wait for one of these phrases.
+const KAFKA_STARTED: &str = "Kafka Server started ([KafkaServer id=0] started; Transitioning from RECOVERY to RUNNING)";
 const CALL: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 /// A start has no time limit, since a long journal takes long. It says this often what it waits for.
@@ -37,6 +40,7 @@ pub(super) async fn open(
     volume: Volume,
     settings: Settings,
     definitions: Vec<DefinitionsFile>,
+    kafka: KafkaSettings,
 ) -> Result<(), Failure> {
     let Settings { account, cluster_name, .. } = settings;
     let defines_users = definitions.iter().any(|file| file.has_users);
@@ -65,12 +69,16 @@ pub(super) async fn open(
     for file in definitions {
         persist(|| file.import(&api)).await;
     }
+    persist(|| kafka.objects.create(&api)).await;
     if let Some(name) = &cluster_name {
         persist(|| api.put("cluster-name", json!({ "name": name }))).await;
     }
     volume.mark_bootstrapped().map_err(|error| volume.unwritable(&error))?;
     // A closed output is no reason to stop.
     let _ = writeln!(std::io::stdout(), "{STARTED}; Holdfast {} runs as a single member", env!("CARGO_PKG_VERSION"));
+    if kafka.replaces_kafka {
+        let _ = writeln!(std::io::stdout(), "{KAFKA_STARTED}");
+    }
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use holdfast_server::storage::data_dir::{MARKER, any_content};
 use rustix::fs::{Access, access};
 
+use super::kafka_settings;
 use super::prepare_data_dir::config_file;
 
 /// The volume of the image.
@@ -48,7 +49,12 @@ fn mounts() -> Vec<PathBuf> {
     all.sort();
     let known = OTHER_VOLUMES.into_iter().map(Path::new).filter(|folder| all.contains(folder));
     let of_nodes = all.iter().copied().filter(|mount| mount.parent() == Some(Path::new(MNESIA)) && mount.is_dir());
-    known.chain(of_nodes).map(Path::to_owned).collect()
+    let log_dir = kafka_settings::log_dir().map(PathBuf::from).unwrap_or_default();
+    // Other files would join the data in `/` and `/tmp`.
+    let of_log_dir = log_dir.ancestors().find(|it| all.contains(it) && !Path::new("/tmp").starts_with(it));
+    let of_log_dir =
+        of_log_dir.filter(|it| OTHER_VOLUMES.iter().chain([&IMAGE_VOLUME]).all(|known| Path::new(known) != *it));
+    known.chain(of_nodes).map(Path::to_owned).chain(of_log_dir.map(Path::to_owned)).collect()
 }
 
 fn choose_among(mut mounts: Vec<PathBuf>, own: &Path) -> Choice {

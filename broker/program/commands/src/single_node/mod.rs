@@ -6,7 +6,7 @@
 //! - `env_vars`: what the variables of RabbitMQ's image mean here.
 //! - `conf_files`, `rabbitmq_conf_mapping`: its configuration files, and what their keys mean here.
 //! - `import_definitions`: what each start imports.
-//! - `kafka_listener`: the listener for Kafka clients.
+//! - `kafka_listener`, `kafka_settings`: the listener for Kafka clients, and what the variables of Kafka's images mean.
 //! - `choose_data_dir`: where the data directory is.
 //! - `drop_root`: how the image for Compose gets a data directory that it can write.
 //! - `plugin_listeners`: the listeners for STOMP and MQTT.
@@ -20,6 +20,7 @@ mod drop_root;
 mod env_vars;
 mod import_definitions;
 mod kafka_listener;
+pub(crate) mod kafka_settings;
 mod plugin_listeners;
 mod prepare_data_dir;
 mod rabbitmq_conf_mapping;
@@ -46,6 +47,7 @@ use choose_data_dir::{Choice, IMAGE_VOLUME};
 use conf_files::Conf;
 use env_vars::Variables;
 use import_definitions::Definitions;
+use kafka_settings::KafkaSettings;
 use prepare_data_dir::Volume;
 use rabbitmq_conf_mapping::{Listener, Settings};
 
@@ -136,9 +138,10 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
         config.set_listener(plugin.kind, ListenerConfig { listen, ..plugin.config.clone() });
     }
     config.add_clients_of(&environment)?;
+    let kafka = KafkaSettings::apply(args.kafka.take_from(&mut config, &settings.account), is_in_image, &mut config);
     let prepare = || {
         volume.prepare(&config)?;
-        Ok(bootstrap_and_readiness::open(config.clone(), volume.clone(), settings, definitions.files))
+        Ok(bootstrap_and_readiness::open(config.clone(), volume.clone(), settings, definitions.files, kafka))
     };
     run::run_prepared(&config, management, prepare).map_err(|failure| match failure.kind {
         // The usual remedy names keys of a configuration file.

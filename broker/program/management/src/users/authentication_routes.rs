@@ -80,7 +80,8 @@ async fn attempts(State(management): Shared, caller: Caller, Path(member): Path<
             "auth_attempts_succeeded": accepted,
         })
     };
-    answer(json!([row("amqp091", report.clients), row("http", report.http)]))
+    let counts = report.clients.labelled().chain([("http", &report.http)]);
+    answer(counts.map(|(protocol, counts)| row(protocol, *counts)).collect::<serde_json::Value>())
 }
 
 /// Empty, as in RabbitMQ by default: logins are not counted by address.

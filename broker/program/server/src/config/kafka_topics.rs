@@ -11,16 +11,16 @@ use super::{Config, Environment};
 /// Has the section in JSON, and replaces it.
 const VARIABLE: &str = "HOLDFAST_KAFKA_TOPICS";
 /// Only a topic's own `max.message.bytes` can be higher.
-const MAX_MESSAGE_BYTES: i64 = 16 << 20;
+pub const MAX_MESSAGE_BYTES: i64 = 16 << 20;
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct KafkaTopics {
-    auto_create: Option<bool>,
-    partitions: Option<i32>,
-    retention_ms: Option<i64>,
-    retention_bytes: Option<i64>,
-    max_message_bytes: Option<i64>,
+    pub auto_create: Option<bool>,
+    pub partitions: Option<i32>,
+    pub retention_ms: Option<i64>,
+    pub retention_bytes: Option<i64>,
+    pub max_message_bytes: Option<i64>,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -8,12 +8,13 @@ use std::net::SocketAddr;
 use std::num::NonZero;
 use std::sync::Arc;
 
-use holdfast_engine::{Address, ClientIdRule, Listener, OfflineRules, Protocol};
+use holdfast_engine::{Address, ClientIdRule, Listener, OfflineRules, Protocol, SaslRules};
 use holdfast_machines::queue::mqtt_state::MIN_BACKLOG_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::config::archive::section_of;
+use crate::config::container_networks::ContainerNetworks;
 use crate::config::parse_yaml::{ConfigError, Node};
 use crate::config::{Config, Environment, Listen};
 use crate::fatal_error::{ExitKind, Failure};
@@ -94,6 +95,12 @@ pub struct ListenerConfig {
     pub max_offline_bytes: Option<NonZero<u64>>,
     pub keep_offline_qos0: Option<bool>,
     pub client_id_must_match: Option<ClientIdRule>,
+    /// Only a single member sets this and the next. They are no keys of the file.
+    #[serde(skip)]
+    pub sasl: Option<SaslRules>,
+    /// Their other containers are told the address on which they arrive, instead of the advertised one.
+    #[serde(skip)]
+    pub direct_networks: ContainerNetworks,
 }
 
 /// A listener that is on.
@@ -106,15 +113,20 @@ pub struct ExtraListener {
 }
 
 impl ExtraListener {
-    /// The address that a client is told. It has connected to `local`, and with TLS has asked for `server_name`.
-    pub fn address_for(&self, local: SocketAddr, server_name: Option<&str>) -> Address {
+    /// The address that a client is told. It has connected from `peer` to `local`, with TLS to `server_name`.
+    pub fn address_for(&self, peer: Option<SocketAddr>, local: SocketAddr, server_name: Option<&str>) -> Address {
         let ListenerConfig { advertised_address: advertised, advertised_port, service_address: service, .. } =
             &self.config;
         let ip = local.ip().to_canonical();
         let own = server_name.map_or_else(|| ip.to_string(), str::to_owned);
         let starts = |long: &str, short: &str| format!("{long}.").starts_with(&format!("{short}."));
+        let is_neighbour = peer.is_some_and(|peer| self.config.direct_networks.is_neighbour(peer.ip(), ip));
         // In a pod, only port forwarding arrives on loopback. A Service has shorter and longer names.
-        if service.as_ref().is_some_and(|service| ip.is_loopback() || starts(service, &own) || starts(&own, service)) {
+        if is_neighbour
+            || service
+                .as_ref()
+                .is_some_and(|service| ip.is_loopback() || starts(service, &own) || starts(&own, service))
+        {
             return Address { host: own, port: local.port() };
         }
         let host = advertised.as_ref().or(service.as_ref()).cloned().unwrap_or(own);
@@ -131,13 +143,15 @@ impl Config {
         self.clients.get_or_insert_default().listeners.insert(kind.key.to_owned(), listener);
     }
 
-    fn listener(&self, kind: &ListenerKind) -> Option<&ListenerConfig> {
+    pub fn listener(&self, kind: &ListenerKind) -> Option<&ListenerConfig> {
         self.clients.as_ref()?.listeners.get(kind.key)
     }
 
     pub fn extra_listeners(&self) -> impl Iterator<Item = ExtraListener> {
-        KINDS.iter().filter_map(|kind| {
-            let config = self.listener(kind)?.clone();
+        let further = self.clients.iter().flat_map(|it| &it.further_kafka_listeners).map(|config| (&KAFKA, config));
+        let all = KINDS.iter().filter_map(|kind| Some((kind, self.listener(kind)?))).chain(further);
+        all.filter_map(|(kind, config)| {
+            let config = config.clone();
             let settings = Arc::new(Listener {
                 protocol: kind.protocol,
                 default_vhost: config.default_vhost.clone().unwrap_or_else(|| "/".to_owned()),
@@ -147,6 +161,7 @@ impl Config {
                 max_session_expiry_s: config.max_session_expiry_seconds.unwrap_or(86_400),
                 max_clean_session_bytes: config.max_clean_session_bytes.unwrap_or(64 << 20),
                 client_id_rule: config.client_id_must_match,
+                sasl: config.sasl.clone(),
                 offline: OfflineRules {
                     max_messages: config.max_offline_messages.map(NonZero::get),
                     max_bytes: config.max_offline_bytes.map(NonZero::get),
@@ -247,7 +262,7 @@ mod tests {
             (outside, service, "10.0.0.1:9", Some("a.b.svc.cluster.local"), "a.b.svc.cluster.local:9"),
         ] {
             let listener = parse(file, variable).unwrap().extra_listeners().next().unwrap();
-            let Address { host, port } = listener.address_for(local.parse().unwrap(), server_name);
+            let Address { host, port } = listener.address_for(None, local.parse().unwrap(), server_name);
             assert_eq!(format!("{host}:{port}"), expected);
         }
     }

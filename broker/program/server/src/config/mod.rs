@@ -15,6 +15,7 @@ pub mod archive;
 pub mod audit;
 pub mod authentication;
 pub mod canary;
+pub mod container_networks;
 pub mod kafka_topics;
 pub mod listeners;
 mod parse_yaml;
@@ -208,6 +209,9 @@ pub struct ClientsConfig {
     pub proxy_protocol: Option<proxy_protocol::Proxies>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kafka_topics: Option<kafka_topics::KafkaTopics>,
+    /// Those of a single member besides `listeners.kafka`. It is no key of the file.
+    #[serde(skip)]
+    pub further_kafka_listeners: Vec<listeners::ListenerConfig>,
 }
 
 /// The certificate that clients see, and the CAs that sign clients' own certificates. All files are PEM files.
@@ -698,6 +702,7 @@ fn every_key() -> Value {
             anonymous_user: Some(String::new()),
             anonymous_password: Some(String::new()),
             listeners: listeners::with_every_key(),
+            further_kafka_listeners: Vec::new(),
             kafka_topics: Some(kafka_topics::KafkaTopics::with_every_key()),
             proxy_protocol: Some(proxy_protocol::Proxies::default()),
         }),

@@ -11,7 +11,7 @@ use crate::monitoring::lossy_stderr_writer::DROPPED_LINES;
 use crate::security::providers::status::ProviderStatus;
 use crate::storage::disk_metrics::DiskMeter;
 use holdfast_engine::admin::LoginCounts;
-use holdfast_engine::{MessageSizeHistogram, Metrics, PeerTraffic};
+use holdfast_engine::{Availability, ClientProtocol, MessageSizeHistogram, Metrics, PeerTraffic, Rankings};
 use holdfast_journal::Usage;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text::encode, text::encode_registry};
@@ -68,6 +68,8 @@ pub struct NodeMetrics {
     /// The engine's metrics, as last copied.
     pub engine: Mutex<Metrics>,
     pub peer_traffic: Mutex<Vec<PeerTraffic>>,
+    pub availability: Mutex<Option<Availability>>,
+    pub rankings: Mutex<Rankings>,
     pub member: OnceLock<String>,
     /// Set if the member runs a canary.
     pub canary: OnceLock<crate::canary::Results>,
@@ -120,6 +122,8 @@ impl NodeMetrics {
             standby_point_ms: AtomicU64::new(0),
             engine: Mutex::default(),
             peer_traffic: Mutex::default(),
+            availability: Mutex::default(),
+            rankings: Mutex::default(),
             member: OnceLock::new(),
             canary: OnceLock::new(),
             cluster: OnceLock::new(),
@@ -275,6 +279,11 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     super::peer_metrics::write(&mut out, &peers, &m.engine().savings)?;
     super::shovel_federation_metrics::write_sums(&mut out, &m.engine().links)?;
     super::stream_metrics::write_sums(&mut out, &m.engine())?;
+    super::protocol_metrics::write(&mut out, &m.engine())?;
+    let availability = m.availability.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    availability.iter().try_for_each(|it| super::incident_metrics::write_availability(&mut out, it))?;
+    let rankings = m.rankings.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    super::incident_metrics::write_rankings(&mut out, &rankings)?;
     out.push_str(END);
     out.push('\n');
     Ok(out)
@@ -373,7 +382,7 @@ impl Collector for Identity {
 
 impl Snapshot {
     fn encode_logins(&self, encoder: &mut DescriptorEncoder) -> Result<(), fmt::Error> {
-        let amqp = [self.engine.logins_accepted, self.engine.logins_refused];
+        let clients = || self.engine.logins.labelled().map(|(protocol, it)| (protocol, [it.accepted, it.refused]));
         let kinds = [
             ("rabbitmq_auth_attempts", "Log-ins", 0..2),
             ("rabbitmq_auth_attempts_succeeded", "Log-ins that were accepted", 0..1),
@@ -381,7 +390,7 @@ impl Snapshot {
         ];
         for (name, help, counted) in kinds {
             let mut descriptor = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-            for (protocol, counts) in [("amqp091", amqp), ("http", self.http_logins)] {
+            for (protocol, counts) in clients().chain([("http", self.http_logins)]) {
                 let counter = ConstCounter::new(counts[counted.clone()].iter().sum::<u64>());
                 counter.encode(descriptor.encode_family(&[("protocol", protocol)])?)?;
             }
@@ -527,6 +536,8 @@ impl Snapshot {
     /// Name, help text and value of each counter.
     fn counters(&self) -> Vec<Series> {
         let e = &self.engine;
+        // Kafka's consumers acknowledge no single records.
+        let consumed_unacked = e.deliveries.consumed_unacked + e.delivered_by_protocol[ClientProtocol::Kafka];
         vec![
             ("rabbitmq_global_messages_received", "Messages published by clients", e.published),
             ("rabbitmq_global_messages_confirmed", "Publisher confirms sent", e.confirmed),
@@ -541,7 +552,7 @@ impl Snapshot {
             (
                 "rabbitmq_global_messages_delivered_consume_auto_ack",
                 "Messages delivered to consumers that do not acknowledge",
-                e.deliveries.consumed_unacked,
+                consumed_unacked,
             ),
             (
                 "rabbitmq_global_messages_delivered_get_manual_ack",
@@ -560,7 +571,7 @@ impl Snapshot {
             ("rabbitmq_channel_messages_unroutable_returned", "Unroutable messages returned", e.returned),
             ("rabbitmq_channel_messages_unroutable_dropped", "Unroutable messages dropped", e.dropped),
             ("rabbitmq_channel_messages_delivered_ack", "Deliveries to be acknowledged", e.deliveries.consumed_acked),
-            ("rabbitmq_channel_messages_delivered", "Other deliveries to consumers", e.deliveries.consumed_unacked),
+            ("rabbitmq_channel_messages_delivered", "Other deliveries to consumers", consumed_unacked),
             ("rabbitmq_channel_messages_redelivered", "Messages delivered again", e.deliveries.redelivered),
             ("rabbitmq_channel_messages_acked", "Messages acknowledged by clients", e.acknowledged),
             ("rabbitmq_channel_get_ack", "Messages got with basic.get, to be acknowledged", e.deliveries.got_acked),
@@ -643,9 +654,8 @@ impl Collector for Snapshot {
             let published = ConstCounter::new(self.engine.routed);
             published.encode(encoder.encode_descriptor(name, help, None, published.metric_type())?)?;
         }
-        let (name, help) =
-            ("rabbitmq_raft_commit_latency_seconds", "How long an entry takes to be on this disk, lately");
-        let latency = ConstGauge::new(self.engine.write_us as f64 / 1e6);
+        let (name, help) = ("rabbitmq_raft_commit_latency_seconds", "How long an entry takes to be committed, lately");
+        let latency = ConstGauge::new(self.engine.commit_us.unwrap_or(self.engine.write_us) as f64 / 1e6);
         latency.encode(encoder.encode_descriptor(name, help, None, latency.metric_type())?)?;
         let (name, help) =
             ("holdfast_clock_offset_seconds", "How far this member's clock is ahead of the others' time");
@@ -733,15 +743,9 @@ mod tests {
     #[test]
     fn sums_of_queues_and_log_ins_are_counted_once() {
         let metrics = NodeMetrics::new();
-        *metrics.engine.lock().unwrap() = Metrics {
-            messages_ready: 3,
-            messages_unacked: 1,
-            queue_consumers: 2,
-            routed: 9,
-            logins_accepted: 5,
-            logins_refused: 2,
-            ..Metrics::default()
-        };
+        *metrics.engine.lock().unwrap() =
+            Metrics { messages_ready: 3, messages_unacked: 1, queue_consumers: 2, routed: 9, ..Metrics::default() };
+        metrics.engine.lock().unwrap().logins[ClientProtocol::Amqp091] = LoginCounts { accepted: 5, refused: 2 };
         metrics.http_logins.count(false);
         *metrics.cluster_name.lock().unwrap() = "a\"b".into();
         let text = render(&metrics, 5, Endpoint::Aggregated).unwrap();

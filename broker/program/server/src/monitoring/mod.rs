@@ -3,6 +3,7 @@
 mod archive_metrics;
 pub(crate) mod audit;
 pub mod http_request_audit;
+mod incident_metrics;
 mod log_filter;
 pub mod logging;
 pub mod lossy_stderr_writer;
@@ -11,6 +12,7 @@ pub(crate) mod metrics;
 mod peer_metrics;
 pub(crate) mod probe_and_metrics_routes;
 pub(crate) mod process_stats;
+mod protocol_metrics;
 pub(crate) mod queue_metrics;
 mod quota_metrics;
 mod renamed_log_targets;

@@ -130,7 +130,8 @@ impl Clients {
     /// Adds the listener to `port`, unless it is one for AMQP.
     fn port_of(&self, port: Port, stream: &TcpStream, server_name: Option<&str>) -> Port {
         let Some(extra) = &self.extra else { return port };
-        let address = extra.address_for(stream.local_addr().unwrap_or(extra.address), server_name);
+        let address =
+            extra.address_for(stream.peer_addr().ok(), stream.local_addr().unwrap_or(extra.address), server_name);
         Port::Extra { over: port.into(), listener: extra.settings.clone(), address }
     }
 

@@ -431,6 +431,8 @@ impl Core {
             self.counters_at = Some(std::time::Instant::now());
             *metrics.engine.lock().unwrap_or_else(PoisonError::into_inner) = self.member.metrics();
             *metrics.peer_traffic.lock().unwrap_or_else(PoisonError::into_inner) = self.member.peer_traffic();
+            *metrics.availability.lock().unwrap_or_else(PoisonError::into_inner) = self.member.availability();
+            *metrics.rankings.lock().unwrap_or_else(PoisonError::into_inner) = self.member.rankings();
             *metrics.cluster_name.lock().unwrap_or_else(PoisonError::into_inner) = self.member.cluster_name();
         }
         for done in self.counting.drain(..) {

@@ -63,6 +63,7 @@ pub(crate) fn anonymous(peer: String, protocol: Protocol) -> Box<ListenerClient>
         anonymous_password: None,
         allowed_origins: Vec::new(),
         client_id_rule: None,
+        sasl: None,
         max_session_expiry_s: 3600,
         max_clean_session_bytes: 64 << 20,
         offline: Default::default(),

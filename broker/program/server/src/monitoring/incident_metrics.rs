@@ -1,0 +1,87 @@
+//! Exports the metrics that name the cause of an incident: a member, a queue, a consumer group or a user.
+
+use std::fmt::{self, Write};
+
+use holdfast_engine::{Availability, Ranked, Rankings};
+
+use super::queue_metrics::escaped;
+
+fn describe(out: &mut String, name: &str, help: &str) -> fmt::Result {
+    writeln!(out, "# HELP {name} {help}.\n# TYPE {name} gauge")
+}
+
+fn gauge(out: &mut String, name: &str, help: &str, value: u64) -> fmt::Result {
+    describe(out, name, help)?;
+    writeln!(out, "{name} {value}")
+}
+
+pub(super) fn write_availability(out: &mut String, availability: &Availability) -> fmt::Result {
+    let name = "holdfast_member_reachable";
+    describe(out, name, "1 while this member hears the named one")?;
+    for (member, is_reachable) in &availability.members {
+        writeln!(out, "{name}{{member=\"{}\"}} {}", escaped(member), u8::from(*is_reachable))?;
+    }
+    let help = "1 while this member is in touch with a quorum of the metadata group";
+    gauge(out, "holdfast_member_has_quorum", help, availability.has_quorum.into())?;
+    let help = "Queues of the cluster without a majority of their replicas, on the members that this one hears";
+    gauge(out, "holdfast_queues_without_quorum", help, availability.queues_without_quorum)
+}
+
+struct Ranking {
+    name: &'static str,
+    help: &'static str,
+    label: &'static str,
+    list: fn(&Rankings) -> &[Ranked],
+    divisor: f64,
+}
+
+const RANKINGS: [Ranking; 5] = [
+    Ranking {
+        name: "holdfast_top_queue_messages_waiting",
+        help: "The queues led here in which the most messages wait",
+        label: "queue",
+        list: |it| &it.queue_messages,
+        divisor: 1.0,
+    },
+    Ranking {
+        name: "holdfast_top_queue_oldest_message_age_seconds",
+        help: "The queues led here whose oldest messages have waited longest",
+        label: "queue",
+        list: |it| &it.queue_age_ms,
+        divisor: 1000.0,
+    },
+    Ranking {
+        name: "holdfast_top_consumer_lag_messages",
+        help: "The groups and named consumers with the most unread messages in the streams led here",
+        label: "consumer",
+        list: |it| &it.group_lag_messages,
+        divisor: 1.0,
+    },
+    Ranking {
+        name: "holdfast_top_consumer_lag_seconds",
+        help: "The groups and named consumers with the oldest unread messages in the streams led here",
+        label: "consumer",
+        list: |it| &it.group_lag_ms,
+        divisor: 1000.0,
+    },
+    Ranking {
+        name: "holdfast_top_user_messages_per_second",
+        help: "The users who have recently published and received the most messages here",
+        label: "user",
+        list: |it| &it.user_messages_per_1000_s,
+        divisor: 1000.0,
+    },
+];
+
+pub(super) fn write_rankings(out: &mut String, rankings: &Rankings) -> fmt::Result {
+    let help = "Messages that wait for a consumer in the queues led here, without those that streams retain";
+    gauge(out, "holdfast_messages_waiting", help, rankings.messages_waiting)?;
+    for Ranking { name, help, label, list, divisor } in RANKINGS {
+        describe(out, name, help)?;
+        for entry in list(rankings) {
+            let vhost = entry.vhost.as_ref().map(|it| format!("vhost=\"{}\",", escaped(it))).unwrap_or_default();
+            writeln!(out, "{name}{{{vhost}{label}=\"{}\"}} {}", escaped(&entry.name), entry.value as f64 / divisor)?;
+        }
+    }
+    Ok(())
+}
