@@ -139,6 +139,14 @@ monitoring:
     namespace: ""
     # The scrape interval. At most 1m, because some alerts look at only 2 minutes.
     interval: 30s
+    # Series of each queue, stream and link, from /metrics/detailed. The dashboard and the alerts do not need them.
+    perObject:
+      # Scrape them too. Their number grows with the number of queues, partitions and groups.
+      enabled: false
+      # The families of metrics to scrape.
+      families: [queue_coarse_metrics, queue_metrics, queue_delivery_metrics, stream_metrics, link_metrics]
+      # Default: all virtual hosts.
+      vhosts: []
   # A PrometheusRule with the alerts.
   prometheusRule:
     # Install the alerts.

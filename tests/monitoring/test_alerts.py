@@ -18,6 +18,8 @@ METRIC_SOURCES = [
     "broker/program/server/src/canary/results.rs",
     "broker/program/server/src/monitoring/archive_metrics.rs",
     "broker/program/server/src/monitoring/shovel_federation_metrics.rs",
+    "broker/program/server/src/monitoring/incident_metrics.rs",
+    "broker/program/server/src/monitoring/protocol_metrics.rs",
     "broker/program/server/src/monitoring/peer_metrics.rs",
     "broker/program/server/src/monitoring/quota_metrics.rs",
     "broker/program/server/src/monitoring/metrics.rs",
@@ -56,9 +58,9 @@ def run(*command: str) -> str:
     return done.stdout
 
 
-def render(helm: str, template: str, part: str) -> str:
+def render(helm: str, template: str, part: str, *options: str) -> str:
     return run(helm, "template", "holdfast", str(ROOT / "charts/holdfast"), "--namespace=holdfast-system",
-               f"--show-only=templates/{template}", f"--set=monitoring.{part}.enabled=true")
+               f"--show-only=templates/{template}", f"--set=monitoring.{part}.enabled=true", *options)
 
 
 def spec_of(manifest: str) -> str:

@@ -57,7 +57,8 @@ def test_each_panel_has_data(broker: Path) -> None:
         cluster = DevCluster(broker)
         stack.callback(cluster.stop)
         members = [member["http"] for member in cluster.settings["members"]]
-        prometheus = stack.enter_context(scraping(members))
+        job = {"job_name": "brokers", "static_configs": [{"targets": members, "labels": {"namespace": "shop"}}]}
+        prometheus = stack.enter_context(scraping([job]))
         until = time.monotonic() + PATIENCE_S
         empty = ["all"]
         while empty and time.monotonic() < until:
@@ -69,12 +70,11 @@ def test_each_panel_has_data(broker: Path) -> None:
 
 
 @contextlib.contextmanager
-def scraping(targets: list[str]) -> Iterator[str]:
-    """Runs a Prometheus that scrapes `targets` like the chart's PodMonitor, but every second. Yields its address."""
+def scraping(jobs: list[dict[str, object]]) -> Iterator[str]:
+    """Runs a Prometheus that scrapes these jobs every second. Yields its address."""
     with tempfile.TemporaryDirectory(prefix="holdfast-prometheus-") as folder:
-        job = {"job_name": "brokers", "static_configs": [{"targets": targets, "labels": {"namespace": "shop"}}]}
         configuration, log = Path(folder) / "prometheus.json", Path(folder) / "log"
-        configuration.write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": [job]}))
+        configuration.write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": jobs}))
         command = [PROMETHEUS, f"--config.file={configuration}", f"--storage.tsdb.path={folder}/data", "--web.listen-address=127.0.0.1:0"]
         with log.open("w") as output:
             process = subprocess.Popen(command, stdout=output, stderr=subprocess.STDOUT)

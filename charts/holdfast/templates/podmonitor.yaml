@@ -27,6 +27,25 @@ spec:
     - {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance], targetLabel: messagequeuecluster}
     # A member keeps its series when its pod gets another address, so that no increase of a counter is missed.
     - {sourceLabels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_name], separator: /, targetLabel: instance}
+  {{- if (.perObject).enabled }}
+  - port: http
+    path: /metrics/detailed
+    params:
+      family: {{ required "monitoring.podMonitor.perObject.families is not set" .perObject.families | toJson }}
+      {{- with .perObject.vhosts }}
+      vhost: {{ toJson . }}
+      {{- end }}
+    interval: {{ .interval }}
+    # This target's `up` must not have the label messagequeuecluster, or a slow scrape would count as a member that is down.
+    relabelings:
+    - {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance], targetLabel: objects_of}
+    - {sourceLabels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_name], separator: /, targetLabel: instance}
+    metricRelabelings:
+    - {sourceLabels: [objects_of], targetLabel: messagequeuecluster}
+    - {action: labeldrop, regex: objects_of}
+    # The first endpoint has these already.
+    - {action: drop, sourceLabels: [__name__], regex: rabbitmq_(build|identity)_info}
+  {{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

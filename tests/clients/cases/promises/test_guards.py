@@ -408,7 +408,7 @@ class Reload(Guard):
         self.tenant.audited(object="/v1/reload", outcome="success")
 
 
-@column([Amqp, Http])
+@column(ALL)
 class LoginAttempts(Guard):
     """Monitors see the refused logins at another member."""
 
@@ -418,7 +418,7 @@ class LoginAttempts(Guard):
 
     def cell(self, protocol: type[Client]) -> None:
         self.prepare()
-        login, before, name = self.tenant.user(), self.failed(), "http" if protocol is Http else "amqp091"
+        login, before, name = self.tenant.user(), self.failed(), {Amqp: "amqp091", Amqp1: "amqp10"}.get(protocol, protocol.__name__.lower())
         self.refused(protocol(dataclasses.replace(login, password="wrong")))
         self.assertGreater(self.failed()[name], before[name])
         self.refused(Http(login), lambda it: it.ask("GET", f"auth/attempts/{self.cluster.members()[0]['name']}"))
