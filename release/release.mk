@@ -23,6 +23,14 @@ BROKER_FOLDERS := /etc/rabbitmq /etc/rabbitmq/conf.d /var/lib/rabbitmq /var/lib/
 BROKER_IMAGE := --cmd single --volume /var/lib/holdfast $(addprefix --folder ,$(BROKER_FOLDERS)) --user-alias rabbitmq \
   $(addprefix --expose ,5672 15672 15692) $(addprefix --link ,$(TOOLS)) $(addprefix --health-check ,rabbitmq-diagnostics check_running)
 
+# What Compose files and Testcontainers run in Kafka's images.
+KAFKA_TOOLS := kafka-topics kafka-broker-api-versions kafka-cluster
+KAFKA_STARTS := /etc/kafka/docker/run /etc/confluent/docker/run /etc/confluent/docker/launch
+COMPOSE_IMAGE := --bash --start-as-root --script release/scripts/nc=/usr/local/bin/nc \
+  $(foreach path,% %.sh /bin/% /usr/bin/% /opt/kafka/bin/%.sh /opt/bitnami/kafka/bin/%.sh,$(patsubst %,--link $(path),$(KAFKA_TOOLS))) \
+  $(addprefix --script release/scripts/start-kafka=,$(KAFKA_STARTS)) \
+  $(addprefix --script release/scripts/configure-kafka=/etc/confluent/docker/,bash-config configure)
+
 # The tag changes with the program. Otherwise a running cluster would keep the image of an earlier build.
 images: programs
 	mkdir -p $(IMAGES)
@@ -37,7 +45,7 @@ shell-image: images
 	for kind in shell compose; do \
 	  echo "$$(cat $(IMAGES)/broker.name)-$$kind" >$(IMAGES)/broker-$$kind.name; \
 	  release/image $(BIN)/holdfast-broker -o $(IMAGES)/broker-$$kind.tar -t "$$(cat $(IMAGES)/broker-$$kind.name)" --version $(VERSION) \
-	    $(BROKER_IMAGE) --shell $$(test $$kind = shell || echo --bash --start-as-root); \
+	    $(BROKER_IMAGE) --shell $$(test $$kind = shell || echo $(COMPOSE_IMAGE)); \
 	done
 
 plugin: ## kubectl holdfast for this machine, in target/dist

@@ -1,4 +1,4 @@
-"""The broker's images under Docker, Podman, Compose and the RabbitMQ modules of Testcontainers."""
+"""The broker's images under Docker, Podman, Compose and the RabbitMQ and Kafka modules of Testcontainers."""
 
 import json
 import os
@@ -30,6 +30,15 @@ ROUND_TRIPS = {
     "java": ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{INSTALLED}/classes:{INSTALLED}/lib/*", "RoundTrip"],
     "node": ["env", f"NODE_PATH={INSTALLED}/node_modules", CACHE / "node-22/bin/node", MODULES / "round-trip.js"],
     "python": [sys.executable, MODULES / "round_trip.py"],
+}
+KAFKA_CLIENT = [sys.executable, MODULES / "kafka_client.py"]
+KAFKA_ROUND_TRIPS = {"java": [*ROUND_TRIPS["java"][:-1], "KafkaRoundTrip"], "python": [sys.executable, MODULES / "kafka_round_trip.py"]}
+# Ryuk and the checks would pull images.
+TESTCONTAINERS = {
+    "TESTCONTAINERS_RYUK_DISABLED": "true",
+    "TESTCONTAINERS_CHECKS_DISABLE": "true",
+    "TESTCONTAINERS_HOST_OVERRIDE": "localhost",
+    "TESTCONTAINERS_CONNECTION_MODE": "docker_host",
 }
 
 
@@ -210,11 +219,63 @@ def test_compose_appends_to_the_configuration(engine: Engine, folder: Path, imag
     broker.assert_is_not_root()
 
 
+def kafka_up(engine: Engine, folder: Path, **changes: object) -> Broker:
+    """Starts the manual's example for Kafka, with the idle container `app` in its network."""
+    example = yaml.safe_load((ROOT / "docs/kafka-in-compose.md").read_text().split("```yaml")[1].split("```")[0])
+    example["services"]["kafka"] |= {"image": tag(COMPOSE), **changes}
+    example["services"]["app"] = {"image": tag(COMPOSE), "container_name": "app", "command": "sleep 600", "healthcheck": {"disable": True}}
+    (folder / "compose.yaml").write_text(yaml.safe_dump(example))
+    compose = ["compose", f"--file={folder}/compose.yaml"]
+    engine.remove_containers()
+    engine(*compose, "up", "--wait", "--pull=never")
+    return Broker(engine, engine(*compose, "ps", "--quiet", "kafka"))
+
+
+def kafka_round_trip_from_app(engine: Engine, *arguments: str) -> str:
+    """Runs this machine's client with the network and the resolver of the container `app`."""
+    [app] = json.loads(engine("inspect", "app"))
+    script = f'mount --bind {app["ResolvConfPath"]} /etc/resolv.conf && exec "$@"'
+    network = f"--net={app['NetworkSettings']['SandboxKey']}"
+    return engine.output("nsenter", network, "unshare", "--mount", "sh", "-c", script, "sh", *KAFKA_CLIENT, *arguments)
+
+
+@only_docker
+def test_one_kafka_listener_serves_the_host_and_containers(engine: Engine, folder: Path) -> None:
+    kafka_up(engine, folder)
+    assert engine.output(*KAFKA_CLIENT, "localhost:9092") == "localhost:9092\nhello"
+    assert re.fullmatch(r"[\d.]+:9092\nhello", kafka_round_trip_from_app(engine, "kafka:9092"))
+
+
+@only_docker
+def test_a_compose_file_for_kafka_keeps_its_listeners_health_check_and_volume(engine: Engine, folder: Path) -> None:
+    (folder / "server.properties").write_text("# Defaults\r\nnum.partitions = \\\r\n  4\r\n")
+    service = {
+        "environment": {
+            "KAFKA_LISTENERS": "APPS://kafka:7001,DESK://0.0.0.0:9092",
+            "KAFKA_ADVERTISED_LISTENERS": "APPS://kafka:7001,DESK://localhost:9092",
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "APPS:PLAINTEXT,DESK:PLAINTEXT",
+            "KAFKA_LOG_DIRS": "/srv/kafka/logs",
+        },
+        "volumes": ["./data:/srv/kafka", "./server.properties:/mnt/shared/config/server.properties"],
+        "healthcheck": {"test": "nc -z kafka 7001 && ! nc -vz localhost 7001 && /opt/kafka/bin/kafka-topics.sh --bootstrap-server kafka:7001 --list"},
+    }
+    kafka_up(engine, folder, **service)
+    assert engine.output(*KAFKA_CLIENT, "localhost:9092") == "localhost:9092\nhello"
+    assert kafka_round_trip_from_app(engine, "kafka:7001") == "kafka:7001\nhello"
+    broker = kafka_up(engine, folder, **service)
+    assert broker.execute("kafka-topics --bootstrap-server kafka:7001 --describe").count("PartitionCount: 4") == 2
+    broker.execute("rabbitmq-diagnostics check_running")
+
+
 @only_docker
 @pytest.mark.needs("testcontainers")
 @pytest.mark.parametrize("language", ROUND_TRIPS)
 def test_the_module_of_testcontainers(engine: Engine, language: str) -> None:
-    # Ryuk and the checks would pull images.
-    settings = {"RYUK_DISABLED": "true", "CHECKS_DISABLE": "true", "HOST_OVERRIDE": "localhost", "CONNECTION_MODE": "docker_host"}
-    variables = {f"TESTCONTAINERS_{name}": value for name, value in settings.items()}
-    assert "hello" in engine.output(*ROUND_TRIPS[language], tag(PLAIN), **variables).splitlines()
+    assert "hello" in engine.output(*ROUND_TRIPS[language], tag(PLAIN), **TESTCONTAINERS).splitlines()
+
+
+@only_docker
+@pytest.mark.needs("testcontainers")
+@pytest.mark.parametrize("language", KAFKA_ROUND_TRIPS)
+def test_the_kafka_module_of_testcontainers(engine: Engine, language: str) -> None:
+    assert "hello" in engine.output(*KAFKA_ROUND_TRIPS[language], tag(COMPOSE), **TESTCONTAINERS).splitlines()

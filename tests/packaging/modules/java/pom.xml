@@ -6,5 +6,7 @@
   <dependencies>
     <dependency><groupId>org.testcontainers</groupId><artifactId>testcontainers-rabbitmq</artifactId><version>2.0.3</version></dependency>
     <dependency><groupId>com.rabbitmq</groupId><artifactId>amqp-client</artifactId><version>5.38.0</version></dependency>
+    <dependency><groupId>org.testcontainers</groupId><artifactId>testcontainers-kafka</artifactId><version>2.0.3</version></dependency>
+    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>4.3.2</version></dependency>
   </dependencies>
 </project>
