@@ -11,7 +11,7 @@ use crate::clients::connections::traffic_stats::Traffic;
 use crate::clients::logins::mqtt_identity_rules::LoginOrigin;
 use crate::cx::Cx;
 use crate::io::{ConnId, Output, PasswordToken};
-use crate::stats::SocketDetails;
+use crate::stats::{ClientProtocol, SocketDetails};
 
 #[derive(Debug, Default)]
 pub(crate) struct Endpoint {
@@ -20,6 +20,8 @@ pub(crate) struct Endpoint {
     pub(crate) peer: String,
     /// The name that lists and the audit log show.
     pub(crate) protocol: &'static str,
+    /// Under which metrics count it.
+    pub(crate) counted_as: ClientProtocol,
     pub(crate) plain_port: bool,
     /// Whether an ACL is enough to enter a virtual host.
     pub(crate) uses_acls: bool,
@@ -59,6 +61,10 @@ impl Endpoint {
     pub(in crate::clients) fn gate_to<'a>(&'a self, vhost: &'a str, meta: &'a MetaMachine) -> Gate<'a> {
         let gate = Gate::new(meta, &self.identity, vhost);
         if self.uses_acls { gate.over_kafka(KafkaLogin::default()) } else { gate }
+    }
+
+    pub(crate) fn set_protocol(&mut self, shown: &'static str) {
+        (self.protocol, self.counted_as) = (shown, ClientProtocol::named(shown));
     }
 
     pub(in crate::clients) fn has_lost_user(&self, meta: &MetaMachine) -> bool {
