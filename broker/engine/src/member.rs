@@ -191,10 +191,7 @@ impl Member {
                 self.clients.connections.client_connected(conn, endpoint, tls_subject, &self.cluster, &mut self.cx);
                 listener_dispatch::close_if_stopping(self, conn);
             }
-            Input::InProcessConnected { conn, client } => {
-                self.clients.connections.connect_in_process(conn, *client, &self.cluster, &mut self.cx);
-                listener_dispatch::close_if_stopping(self, conn);
-            }
+            Input::InProcessConnected { conn, client } => listener_dispatch::connected_in_process(self, conn, *client),
             Input::ClientSocket { conn, details } => self.clients.connections.client_socket(conn, details),
             Input::ListenerConnected { conn, client } => listener_dispatch::connected(self, conn, *client),
             Input::ClientBytes { conn, bytes } if self.kafka.has(conn) => {

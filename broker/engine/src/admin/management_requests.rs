@@ -14,6 +14,7 @@ use holdfast_machines::{Machine, MachineVersion, Publication};
 use crate::admin::access_reports::{access_of, access_report};
 use crate::admin::authorize_queue_access::QueueAccess;
 use crate::admin::list_runtime_parameters::listed_link_parameters;
+use crate::admin::list_topics::{topics_in, vhosts_with_groups};
 use crate::admin::match_imported_bindings::as_declared;
 use crate::admin::queue_and_policy_reports::queue_deletion;
 use crate::admin::scatter_gather::{
@@ -165,6 +166,12 @@ impl Member {
                 };
                 self.gather(question, GatherPurpose::Queues { request, vhosts, name });
                 return Ok(None);
+            }
+            ManagementAction::Topics { vhosts, name } => {
+                return now(ManagementReply::Topics(topics_in(&vhosts, name.as_deref(), self.cluster.metadata())));
+            }
+            ManagementAction::VhostsWithGroups { vhosts } => {
+                return now(ManagementReply::VhostNames(vhosts_with_groups(&vhosts, self.cluster.metadata())));
             }
             ManagementAction::QueueNames { vhosts } => {
                 return now(ManagementReply::QueueNames(queue_names_in(&vhosts, self.cluster.metadata())));

@@ -5,6 +5,8 @@ use holdfast_machines::queue::Meter;
 use holdfast_session::ChannelId;
 
 use crate::admin::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd, Rate};
+use crate::clients::connections::kafka_client_stats::RecordCounts;
+use crate::clients::connections::non_amqp_connections::RawConnection;
 use crate::clients::connections::session_state::Client;
 use crate::clients::connections::traffic_stats::{DeliveryCounters, PublishCounters, QueueDeliveries};
 use crate::io::ConnId;
@@ -43,6 +45,12 @@ impl Member {
                 paths.delivered.extend(delivered.map(|(_, it)| ((place(), name.to_owned()), self.deliveries(it))));
             }
         }
+        for raw in self.kafka_clients_in(vhost) {
+            if let Some((_, counts)) = raw.stats.partitions.iter().find(|(id, _)| **id == queue) {
+                paths.filled.extend(self.produced(counts).map(|it| ((place_of_kafka(raw), name.to_owned()), it)));
+                paths.delivered.extend(self.fetched(counts).map(|it| ((place_of_kafka(raw), name.to_owned()), it)));
+            }
+        }
         paths
     }
 
@@ -60,11 +68,25 @@ impl Member {
                 paths.published.extend(published.map(|(_, it)| ((place(), name.to_owned()), self.rate(it))));
             }
         }
+        // The exchange of a super stream stands for its topic.
+        let is_topic = self.cluster.metadata().is_some_and(|meta| meta.is_super_stream(vhost, name));
+        for raw in self.kafka_clients_in(vhost).filter(|_| is_topic) {
+            if let Some((_, counts)) = raw.stats.topics.iter().find(|(topic, _)| ***topic == *name) {
+                paths.published.extend(self.produced(counts).map(|it| ((place_of_kafka(raw), name.to_owned()), it)));
+                paths.delivered.extend(self.fetched(counts).map(|it| ((place_of_kafka(raw), name.to_owned()), it)));
+            }
+        }
         paths
     }
 
     fn paths_of_connection(&self, wanted: ConnId) -> MessagePaths {
         let mut paths = MessagePaths::default();
+        if let Some(raw) = self.clients.connections.raw.get(wanted) {
+            for (topic, counts) in raw.stats.topics.iter() {
+                paths.published.extend(self.produced(counts).map(|it| ((place_of_kafka(raw), topic.to_string()), it)));
+                paths.delivered.extend(self.fetched(counts).map(|it| ((place_of_kafka(raw), topic.to_string()), it)));
+            }
+        }
         let Some((conn, client)) = self.clients.connections.all().find(|(conn, _)| *conn == wanted) else {
             return paths;
         };
@@ -91,6 +113,23 @@ impl Member {
             .connections
             .all()
             .filter(move |(_, client)| client.endpoint.vhost == vhost && client.endpoint.caller.is_listed())
+    }
+
+    fn kafka_clients_in(&self, vhost: &str) -> impl Iterator<Item = &RawConnection> {
+        self.clients
+            .connections
+            .raw
+            .values()
+            .filter(move |it| it.endpoint.vhost == vhost && it.endpoint.caller.is_listed())
+    }
+
+    fn produced(&self, counts: &RecordCounts) -> Option<Rate> {
+        Some(self.rate(&counts.produced)).filter(|rate| rate.total > 0)
+    }
+
+    fn fetched(&self, counts: &RecordCounts) -> Option<PathDeliveries> {
+        let deliveries = self.deliveries(&QueueDeliveries { delivered: counts.fetched, ..QueueDeliveries::default() });
+        (deliveries.delivered.total > 0).then_some(deliveries)
     }
 
     /// Returns the name of a queue, unless it is deleted or in another virtual host.
@@ -120,6 +159,17 @@ fn place_of(conn: ConnId, channel: ChannelId, client: &Client) -> ChannelPlace {
         peer: client.endpoint.peer.clone(),
         user: client.endpoint.identity.name.clone(),
         own_name: own_name.unwrap_or_default(),
+    }
+}
+
+/// Kafka has no channels, and no AMQP channel with messages has the number 0.
+fn place_of_kafka(raw: &RawConnection) -> ChannelPlace {
+    ChannelPlace {
+        conn: raw.conn.0,
+        channel: 0,
+        peer: raw.endpoint.peer.clone(),
+        user: raw.endpoint.identity.name.clone(),
+        own_name: raw.stats.client_id.clone(),
     }
 }
 

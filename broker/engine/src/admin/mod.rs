@@ -15,7 +15,7 @@
 //! queue of this member's canary. `memory_by_tenant` reports memory by owner, and frees it. `pause_and_inspect_queue`
 //! pauses and inspects a queue. `storable_password_hashes` checks what is stored of a password.
 //! `authorize_queue_access` looks up a queue and checks the user's permission. `message_flow_report` reports the paths
-//! from publishers to consumers, and `login_counts` a member's logins.
+//! from publishers to consumers, and `login_counts` a member's logins. `list_topics` lists Kafka topics.
 
 mod access_reports;
 mod authorize_queue_access;
@@ -25,6 +25,7 @@ mod conditional_delete;
 mod import_dry_run;
 mod last_known_member_stats;
 mod list_runtime_parameters;
+mod list_topics;
 mod login_counts;
 mod management_requests;
 mod match_imported_bindings;
@@ -54,8 +55,10 @@ pub use crate::api::{
     VhostTotals, Vhosts, ZoneFault,
 };
 pub use crate::api::{
-    CanaryNeeds, CanaryReadiness, DesiredTopic, StreamChange, StreamPage, StreamPageMessage, StreamStart,
+    CanaryNeeds, CanaryReadiness, DesiredTopic, PartitionStream, StreamChange, StreamPage, StreamPageMessage,
+    StreamStart, TopicLayout,
 };
+pub use crate::kafka::KAFKA_GROUP_PREFIX;
 pub use crate::stats::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
     ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,

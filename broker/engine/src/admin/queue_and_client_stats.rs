@@ -120,7 +120,11 @@ impl Member {
                 };
                 let sessions = self.clients.connections.all().filter(|(_, client)| is_wanted(client));
                 let others = self.clients.connections.raw.values().filter(|raw| raw.is_open() && only.is_none());
-                let others = others.map(|raw| endpoint_report(raw.conn.0, &raw.endpoint, self.cx.wall_ms));
+                let others = others.filter(|raw| raw.endpoint.caller.is_listed()).map(|raw| {
+                    let mut report = endpoint_report(raw.conn.0, &raw.endpoint, self.cx.wall_ms);
+                    raw.stats.add_to(&mut report.properties);
+                    report
+                });
                 for report in sessions.map(|(conn, client)| client_report(conn.0, client, only, self)).chain(others) {
                     next(&mut parts, size_of_client(&report));
                     if let Some(part) = parts.last_mut() {

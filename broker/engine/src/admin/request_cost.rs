@@ -49,6 +49,7 @@ impl ManagementAction {
             | Self::QueueNames { .. }
             | Self::SomeQueues { .. }
             | Self::Streams { .. }
+            | Self::Topics { name: None, .. }
             | Self::Totals { .. }
             | Self::Members
             | Self::Messages { .. }

@@ -165,6 +165,8 @@ pub mod manage {
         ReadStream { vhost: String, name: String, user: Identity, from: admin::StreamStart, count: u64 } -> admin::StreamPage:
             ManagementReply::StreamPage(page) => page;
         Streams { vhosts: Vhosts } -> Vec<admin::QueueDetail>: ManagementReply::Queues(streams) => streams;
+        Topics { vhosts: Vhosts, name: Option<String> } -> Vec<admin::TopicLayout>: ManagementReply::Topics(topics) => topics;
+        VhostsWithGroups { vhosts: Vhosts } -> Vec<String>: ManagementReply::VhostNames(names) => names;
         ChangeStream { vhost: String, name: String, user: Identity, change: admin::StreamChange } -> u64:
             ManagementReply::StreamChanged(number) => number;
         Reach { vhost: String, name: String, user: Identity, messages: Vec<MessageRef> } -> u64:

@@ -235,6 +235,15 @@ pub enum ManagementAction {
     Streams {
         vhosts: Vhosts,
     },
+    /// Returns all Kafka topics, or those of one name.
+    Topics {
+        vhosts: Vhosts,
+        name: Option<String>,
+    },
+    /// Returns those of these virtual hosts that have a coordinator of consumer groups.
+    VhostsWithGroups {
+        vhosts: Vhosts,
+    },
     /// For a trim, `user` needs the permission to configure the stream; else the one to read it.
     ChangeStream {
         vhost: String,
@@ -411,6 +420,8 @@ pub enum ManagementReply {
     Bindings(Vec<(String, Binding)>),
     Queues(Vec<QueueDetail>),
     QueueNames(Vec<QueueName>),
+    Topics(Vec<TopicLayout>),
+    VhostNames(Vec<String>),
     /// Each member's name and counters.
     Counters(Vec<(String, MemberCounters)>),
     Logins(LoginReport),
@@ -586,4 +597,19 @@ pub struct DesiredTopic {
     pub replicas: Option<i64>,
     /// The settings that it gets if it is new.
     pub config: BTreeMap<String, String>,
+}
+
+/// A Kafka topic, and the streams that it consists of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicLayout {
+    pub vhost: String,
+    pub name: String,
+    /// By number. `None` stands for a partition that was deleted.
+    pub partitions: Vec<Option<PartitionStream>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionStream {
+    pub queue: QueueId,
+    pub name: String,
 }

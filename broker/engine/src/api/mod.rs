@@ -38,7 +38,7 @@ pub use stream_management_types::{StreamChange, StreamPage, StreamPageMessage};
 pub use management::{
     AccessReport, Caller, ClientsReport, DesiredTopic, ExchangeDetail, GlobalParametersReport, ImportedObject,
     ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy, NameSelector, OwnQueue,
-    PermissionRecord, QueueDetail, QueueName, VhostReport, VhostTotals, Vhosts,
+    PartitionStream, PermissionRecord, QueueDetail, QueueName, TopicLayout, VhostReport, VhostTotals, Vhosts,
 };
 
 /// A user with a hashed password (PHC string).

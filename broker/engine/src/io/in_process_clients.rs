@@ -1,4 +1,4 @@
-//! The types for clients that run in the broker's own process and speak AMQP 0-9-1 without a socket: the management
+//! The types for clients that run in the broker's own process and connect without a socket: the management
 //! API, and the health probe that sends test messages (the canary).
 
 use holdfast_access::Identity;
@@ -18,6 +18,10 @@ pub enum Purpose {
     /// Such a request that moves messages.
     Move(Move),
     Canary,
+    /// A request of the management API about topics or consumer groups. It speaks Kafka, and all others AMQP 0-9-1.
+    Kafka {
+        vhost: String,
+    },
 }
 
 /// A moved message was published before, so its `CC` header makes no copies again, and its `user_id` was checked then.

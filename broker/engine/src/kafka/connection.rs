@@ -108,6 +108,8 @@ pub(super) struct Connection {
     offsets: AwaitedOffsets,
     /// The pattern to which this consumer subscribes.
     pattern: Option<String>,
+    /// Whether its `client.id` is recorded.
+    is_identified: bool,
     is_closing: bool,
     gone_at: Option<Instant>,
 }
@@ -177,9 +179,16 @@ impl Connection {
             readers: Readers::default(),
             offsets: AwaitedOffsets::default(),
             pattern: None,
+            is_identified: false,
             is_closing: false,
             gone_at: None,
         }
+    }
+
+    pub(super) fn in_process(client: ListenerClient, now: Instant) -> Self {
+        let mut connection = Self::new(client, now);
+        connection.login.skip_sasl();
+        connection
     }
 
     pub(super) fn user(&self) -> User {
@@ -414,6 +423,11 @@ impl Connection {
             Err(error) if is_login => return Err(context.deny_login(&error.to_string())),
             Err(error) => return Err(CloseReason::MalformedRequest(error.to_string())),
         };
+        if !std::mem::replace(&mut self.is_identified, true)
+            && let Some(stats) = context.clients.connections.raw.stats_mut(context.conn)
+        {
+            stats.identify(&header, &request);
+        }
         let bytes = size + header.elements * ELEMENT_BYTES;
         let state = match request {
             Request::Produce(_) if self.login.is_done() && http_auth_preflight::may_start_early(&request, context) => {

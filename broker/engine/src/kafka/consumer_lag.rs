@@ -18,7 +18,7 @@ use crate::peer_protocol::kafka::{ConsumerGroupPosition, KafkaMessage, Positions
 use crate::peer_protocol::raft_group_ids::group_of;
 
 /// Marks the names of groups.
-const PREFIX: &str = "kafka:";
+pub const PREFIX: &str = "kafka:";
 pub(super) const REPORT_EVERY: Duration = Duration::from_secs(5);
 const KEPT_FOR: Duration = Duration::from_secs(12);
 

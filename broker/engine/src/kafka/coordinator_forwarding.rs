@@ -44,7 +44,7 @@ pub(super) struct ForwardedRequest {
     until: Instant,
 }
 
-pub(super) fn consumer_groups_queue(meta: &MetaMachine, vhost: &str) -> Option<StreamId> {
+pub(crate) fn consumer_groups_queue(meta: &MetaMachine, vhost: &str) -> Option<StreamId> {
     let queue = *meta.vhost(vhost)?.queues.get(CONSUMER_GROUPS_QUEUE)?;
     Some(StreamId { group: group_of(meta, queue)?, queue })
 }

@@ -252,7 +252,7 @@ impl Part {
         }
     }
 
-    fn finish(mut self, readers: &Readers, context: &mut RequestContext<'_>) -> Fetched {
+    fn finish(mut self, topic: &str, readers: &Readers, context: &mut RequestContext<'_>) -> Fetched {
         let failed = |code| Fetched { index: self.index, code, ..Default::default() };
         let (stream, reader) = match self.stream {
             Ok(stream) => (stream, &readers.all[&stream]),
@@ -267,6 +267,13 @@ impl Part {
         };
         if self.batches.is_empty() && reader.offset < reader.next && reader.next == told.at(reader.isolation) {
             self.batches.extend(self.filler.before(reader.next));
+        }
+        if self.records > 0 {
+            match context.clients.connections.raw.stats_mut(context.conn) {
+                Some(stats) => stats.count(topic, stream.queue, |it| it.fetched.add(self.records, context.cx.wall_ms)),
+                // What the management API searches is not delivered.
+                None => self.records = 0,
+            }
         }
         let cx = &mut *context.cx;
         if let Some(endpoint) = context.clients.connections.endpoint_mut(context.conn).filter(|_| self.records > 0) {
@@ -361,7 +368,8 @@ impl Fetch {
     }
 
     fn finish(&mut self, readers: &Readers, context: &mut RequestContext<'_>) -> Response {
-        let topics = map_partitions(std::mem::take(&mut self.topics), |_, part| part.finish(readers, context));
+        let topics =
+            map_partitions(std::mem::take(&mut self.topics), |topic, part| part.finish(topic, readers, context));
         let response = FetchResponse { code: self.code, ..Default::default() };
         if self.ids.is_empty() {
             return Response::Fetch(FetchResponse { topics, ..response });

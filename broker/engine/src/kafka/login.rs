@@ -100,6 +100,11 @@ impl Login {
         }
     }
 
+    /// For a client that is authenticated already, and only has to enter its virtual host.
+    pub(super) fn skip_sasl(&mut self) {
+        self.step = Step::InProgress(Awaited::Nothing);
+    }
+
     pub(super) fn is_done(&self) -> bool {
         matches!(self.step, Step::Done)
     }

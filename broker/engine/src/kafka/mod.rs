@@ -83,6 +83,8 @@ use crate::io::kafka_background_jobs::Work;
 use crate::io::listener_settings::ListenerClient;
 use crate::peer_protocol::kafka::{KafkaMessage, KafkaQuery, QueryRequest, QueryResponse};
 use connection::Connection;
+pub use consumer_lag::PREFIX as KAFKA_GROUP_PREFIX;
+pub(crate) use coordinator_forwarding::consumer_groups_queue;
 use in_flight_commands::{CompletedCommand, Sender};
 use peer_query_handler::Requester;
 use request_arrival_time::ReadGap;
@@ -118,6 +120,11 @@ impl Kafka {
         // The operating system accepts connections and their bytes for a process that stands still.
         self.standstill.into_iter().for_each(|gap| connection.record_stall(gap));
         self.connections.insert(conn, connection);
+        self.awake.insert(conn);
+    }
+
+    pub(crate) fn connected_in_process(&mut self, conn: ConnId, client: ListenerClient, cx: &Cx) {
+        self.connections.insert(conn, Connection::in_process(client, cx.now));
         self.awake.insert(conn);
     }
 

@@ -180,7 +180,7 @@ impl Writes {
         self.replies.get_mut(&number).map(|slot| *slot = Some(reply.clone())).is_some()
     }
 
-    fn offset_of(&mut self, write: Write, context: &mut RequestContext<'_>) -> Result<u64, Failure> {
+    fn offset_of(&mut self, topic: &str, write: Write, context: &mut RequestContext<'_>) -> Result<u64, Failure> {
         // The operator may have counted the stream's messages before this batch arrived.
         let is_closed =
             context.clients.publishers.closed_target(&[write.target], context.cluster, context.cx).is_some();
@@ -204,6 +204,9 @@ impl Writes {
         if let Some(endpoint) = context.clients.connections.endpoint_mut(context.conn) {
             endpoint.traffic.published.add(write.records, context.cx.wall_ms);
         }
+        if let Some(stats) = context.clients.connections.raw.stats_mut(context.conn) {
+            stats.count(topic, write.target.queue, |it| it.produced.add(write.records, context.cx.wall_ms));
+        }
         Ok(offset)
     }
 
@@ -217,12 +220,12 @@ impl Writes {
             return None;
         }
         let mut named = 0;
-        Some(map_partitions(std::mem::take(&mut self.topics), |_, Part { index, write, rejected }| {
+        Some(map_partitions(std::mem::take(&mut self.topics), |topic, Part { index, write, rejected }| {
             let append_time = match write.as_ref().ok().and_then(|write| self.replies.get(&write.number)) {
                 Some(Some(QueueReply::ProducedAt { at_ms, .. })) => *at_ms as i64,
                 _ => -1,
             };
-            match write.and_then(|write| self.offset_of(write, context)) {
+            match write.and_then(|write| self.offset_of(topic, write, context)) {
                 Ok(offset) => Produced { index, offset: offset as i64, append_time, ..Default::default() },
                 Err(Failure { code, text }) => {
                     let record_errors: Vec<_> = rejected.into_errors().take(MAX_NAMED_RECORDS - named).collect();

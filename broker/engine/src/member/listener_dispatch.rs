@@ -4,8 +4,9 @@ use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::logins::mqtt_identity_rules::LoginOrigin;
 use crate::io::ConnId;
+use crate::io::in_process_clients::{InProcessClient, Purpose};
 use crate::io::kafka_background_jobs::{JobOutcome, KafkaJobResult};
-use crate::io::listener_settings::{ListenerClient, Protocol};
+use crate::io::listener_settings::{Listener, ListenerClient, Protocol};
 use crate::io::protocol_adapter_kind::{AdapterKind, ListenerSettings};
 use crate::leaders::topic_compaction::clean;
 use crate::member::Member;
@@ -24,6 +25,34 @@ pub(super) fn connected(member: &mut Member, conn: ConnId, client: ListenerClien
         }
     }
     close_if_stopping(member, conn);
+}
+
+pub(super) fn connected_in_process(member: &mut Member, conn: ConnId, client: InProcessClient) {
+    let Member { kafka, clients, cluster, cx, .. } = member;
+    if let Purpose::Kafka { vhost } = &client.purpose {
+        kafka.connected_in_process(conn, in_process_kafka_client(vhost), cx);
+        clients.connections.raw.connect_in_process(conn, client, "Kafka", cluster, cx);
+    } else {
+        clients.connections.connect_in_process(conn, client, cluster, cx);
+    }
+    close_if_stopping(member, conn);
+}
+
+/// Its listener only selects the virtual host.
+fn in_process_kafka_client(vhost: &str) -> ListenerClient {
+    let listener = Listener {
+        protocol: Protocol::Kafka,
+        default_vhost: vhost.to_owned(),
+        anonymous_user: None,
+        anonymous_password: None,
+        allowed_origins: Vec::new(),
+        max_session_expiry_s: 0,
+        max_clean_session_bytes: 0,
+        offline: Default::default(),
+        client_id_rule: None,
+    };
+    let peer = InProcessClient::SHOWN_AS.to_owned();
+    ListenerClient { peer, tls_subject: None, plain_port: true, listener: listener.into(), address: Default::default() }
 }
 
 pub(super) fn close_if_stopping(member: &mut Member, conn: ConnId) {

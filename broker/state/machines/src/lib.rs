@@ -24,5 +24,6 @@ pub mod time;
 mod version;
 
 pub use machine::{AnyEffect, AnyMachine, ApplyMeta, Machine};
+pub use router::murmur2;
 pub use router::{Publication, RouteError, Router};
 pub use version::MachineVersion;

@@ -7,6 +7,7 @@
 //! | `connection_info`, `external_or_internal` | what each connection has, whatever its protocol; where it comes from |
 //! | `session_state`, `session_table` | a connection with a session; all of them, and those that ticks visit |
 //! | `non_amqp_connections`, `in_process_sessions` | connections without a session; those without a socket |
+//! | `kafka_client_stats` | a Kafka client's names, and its records by topic and partition |
 //! | `pending_publishes_and_acks` | a channel's publishes and settlements that have not ended |
 //! | `close` | ends that the broker causes |
 //! | `deadline_queue` | the deadlines of idle sessions and of consumers |
@@ -22,6 +23,7 @@ pub(super) mod deadline_queue;
 pub(crate) mod external_or_internal;
 pub(super) mod flow_control;
 pub(crate) mod in_process_sessions;
+pub(crate) mod kafka_client_stats;
 pub(crate) mod memory_accounting;
 pub(crate) mod non_amqp_connections;
 pub(super) mod pending_publishes_and_acks;

@@ -11,7 +11,10 @@ use holdfast_session::Refusal;
 use crate::clients::connections::connection_counts::ConnectionCounters;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::external_or_internal::Caller;
+use crate::clients::connections::kafka_client_stats::KafkaClientStats;
+use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::io::in_process_clients::InProcessClient;
 use crate::io::{ConnId, Output};
 
 #[derive(Debug)]
@@ -37,6 +40,7 @@ enum Phase {
 pub(crate) struct RawConnection {
     pub(crate) conn: ConnId,
     pub(crate) endpoint: Endpoint,
+    pub(crate) stats: KafkaClientStats,
 
     phase: Phase,
 }
@@ -73,8 +77,31 @@ impl RawConnections {
     ) {
         let mut endpoint = Endpoint::new(Caller::Network, peer, plain_port, cx);
         endpoint.protocol = protocol;
-        self.all.insert(conn, RawConnection { conn, endpoint, phase: Phase::LoggingIn });
+        self.all.insert(conn, RawConnection { conn, endpoint, stats: Default::default(), phase: Phase::LoggingIn });
         cx.metrics.connections_opened += 1;
+    }
+
+    /// The client is authenticated already, which its first event says.
+    pub(crate) fn connect_in_process(
+        &mut self,
+        conn: ConnId,
+        client: InProcessClient,
+        protocol: &'static str,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) {
+        let InProcessClient { mut identity, purpose } = client;
+        identity.detach();
+        let mut endpoint = Endpoint::new(Caller::InProcess(purpose), InProcessClient::SHOWN_AS.to_owned(), true, cx);
+        (endpoint.protocol, endpoint.identity) = (protocol, identity.into());
+        endpoint.login_era = cluster.metadata().map(|meta| meta.access_era()).unwrap_or_default();
+        self.all.insert(conn, RawConnection { conn, endpoint, stats: Default::default(), phase: Phase::LoggingIn });
+        self.notify(conn, RawConnectionEvent::Authenticated(true));
+    }
+
+    /// `None` for a connection that no list shows.
+    pub(crate) fn stats_mut(&mut self, conn: ConnId) -> Option<&mut KafkaClientStats> {
+        self.all.get_mut(&conn).filter(|raw| raw.endpoint.caller.is_listed()).map(|raw| &mut raw.stats)
     }
 
     pub(crate) fn next_event(&mut self) -> Option<(ConnId, RawConnectionEvent)> {
@@ -129,7 +156,7 @@ impl RawConnections {
     pub(in crate::clients) fn closed(&mut self, conn: ConnId, cx: &mut Cx) {
         if let Some(mut raw) = self.all.remove(&conn) {
             self.sums.count(&mut raw.endpoint, None);
-            cx.metrics.connections_closed += 1;
+            cx.metrics.connections_closed += u64::from(raw.endpoint.caller.is_listed());
             self.events.push_back((conn, RawConnectionEvent::Closed));
         }
     }

@@ -58,7 +58,7 @@ fn mix(number: u64) -> u64 {
 }
 
 /// MurmurHash2 with the seed of Kafka's Java client, and without the sign bit.
-fn murmur2(key: &[u8]) -> u64 {
+pub fn murmur2(key: &[u8]) -> u64 {
     let times = |number: u32| number.wrapping_mul(0x5bd1_e995);
     let (words, rest) = key.as_chunks::<4>();
     let words = words.iter().map(|word| times(u32::from_le_bytes(*word)));

@@ -8,6 +8,7 @@ mod topic;
 
 pub(crate) use binding_targets::Target;
 pub(crate) use federation_loop_prevention::MAX_HOPS;
+pub use hash_exchanges::murmur2;
 pub(crate) use hash_exchanges::weight;
 
 use crate::field_table::Arguments;
