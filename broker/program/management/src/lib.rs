@@ -9,6 +9,7 @@
 //! | `shovels_and_federation` | shovels and federation: their parameters, status and control |
 //! | `messages` | publishing, getting, moving and deleting messages; pauses, unacknowledged messages, message groups |
 //! | `streams` | lists of streams and of named consumers; messages from an offset, stored offsets, trimming |
+//! | `kafka` | topics, their records, and consumer groups |
 //! | `clients` | connections, channels and consumers |
 //! | `definitions` | export and import |
 //! | `monitoring` | the cluster, its members, and health checks |
@@ -17,6 +18,7 @@
 mod clients;
 mod console;
 mod definitions;
+mod kafka;
 mod messages;
 mod monitoring;
 mod request_guards;
@@ -127,6 +129,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(streams::list_streams_and_consumers::router())
         .merge(streams::read_seek_trim::router())
         .merge(streams::topic_config::router())
+        .merge(kafka::router())
         .merge(clients::connections::router())
         .merge(clients::close_connections::router())
         .merge(definitions::router())

@@ -185,6 +185,20 @@ class Partition(Guard):
         self.allowed(protocol(self.tenant.user(), "log"), lambda it: it.delete())
 
 
+@column([Kafka, Http])
+class GroupDeletion(Guard):
+    """It needs `configure` on the group, or `read` on it and on its topics."""
+
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        for patterns in {"configure": "^$"}, {"read": "^$"}:
+            self.allowed(Http(self.tenant.user()), Http.reset_offsets)
+            self.denied(protocol(self.tenant.user(configure="^$", read="^group$")), lambda it: it.delete_group())
+            login = self.tenant.user(**patterns)
+            self.allowed(protocol(login), lambda it: it.delete_group())
+            self.tenant.audited(user=login.user, outcome="success")
+
+
 class Revocation(Guard):
     """It reaches a connection that is open, on another member."""
 

@@ -344,7 +344,15 @@ async fn connection(
     query: QueryParams,
 ) -> ApiResult {
     let known = management.named(&caller, &name).await?;
-    one(whole(|out| write_connection(&known, caller.node_names(), out)), &query)
+    let mut json = whole(|out| write_connection(&known, caller.node_names(), out));
+    let (member, client) = &known;
+    let end = PathEnd::Connection { conn: client.conn };
+    if client.protocol() == "Kafka"
+        && let Some(paths) = management.paths(&caller, &query, &["produces", "fetches"], end).await?
+    {
+        paths.add_to_kafka_connection(member, &mut json);
+    }
+    one(json, &query)
 }
 
 async fn connections_of(

@@ -109,6 +109,26 @@ impl Paths {
         extend(exchange, lists);
     }
 
+    /// Adds to the details of a topic which clients produce to it, and which fetch from it.
+    pub(crate) fn add_to_topic(&self, topic: &mut Json) {
+        let client = |member, place, stats| json!({ "stats": stats, "channel_details": channel_details(member, place, self.names) });
+        let producers = self.published.iter().chain(&self.filled);
+        topic["publishers"] =
+            producers.map(|(member, place, _, rate)| client(member, place, published(*rate))).collect();
+        topic["deliveries"] =
+            self.delivered.iter().map(|(member, place, _, counts)| client(member, place, delivered(*counts))).collect();
+    }
+
+    /// Adds to the details of a Kafka connection to which topics it produces, and from which it fetches.
+    pub(crate) fn add_to_kafka_connection(&self, member: &str, connection: &mut Json) {
+        let produces = self.published.iter().filter(|(of, ..)| of == member);
+        connection["produces"] =
+            produces.map(|(_, _, topic, rate)| json!({ "topic": topic, "stats": published(*rate) })).collect();
+        let fetches = self.delivered.iter().filter(|(of, ..)| of == member);
+        connection["fetches"] =
+            fetches.map(|(_, _, topic, counts)| json!({ "topic": topic, "stats": delivered(*counts) })).collect();
+    }
+
     /// Adds to the details of a channel to which exchanges it publishes, which queues get its messages, and from which
     /// queues it gets messages. RabbitMQ has no `fills`.
     pub(crate) fn add_to_channel(&self, member: &str, conn: u64, number: u16, channel: &mut Json) {

@@ -67,6 +67,8 @@ fn rules_of(method: &Method, path: &[&str]) -> (RequiredAccess, Limit) {
         (_, ["holdfast", "streams", _, _, "trim" | "config"]) => {
             (RequiredAccess::Queue(Operation::Alter), Limit::Small)
         }
+        ("POST", ["holdfast", "topics", _, _, "records"]) => (RequiredAccess::Vhost, Limit::Record),
+        ("POST", ["holdfast", "groups", _, _, "reset-offsets"]) => (RequiredAccess::Vhost, Limit::Table),
         ("PUT", ["policies", ..]) => (RequiredAccess::Policies, Limit::Small),
         ("PUT", ["parameters", component, ..]) if Component::from_name(component).is_some() => {
             (RequiredAccess::PoliciesOfParameter, Limit::Small)

@@ -35,6 +35,8 @@ pub(crate) enum Limit {
     /// The names of all users, or of all connections.
     Names,
     Message,
+    /// A Kafka record of the default `max.message.bytes`, as base64.
+    Record,
     /// Not always JSON, and parsed object by object: see [`crate::definitions::lazy_parser`].
     Definitions,
 }
@@ -44,6 +46,7 @@ impl Limit {
         match self {
             Self::Small => 256 << 10,
             Self::Table => 512 << 10,
+            Self::Record => 2 << 20,
             Self::Names => 4 << 20,
             // As in RabbitMQ.
             Self::Message | Self::Definitions => 20 << 20,
@@ -54,6 +57,7 @@ impl Limit {
         let remedy = match self {
             Self::Small | Self::Table | Self::Names => "send a shorter one",
             Self::Message => "publish larger messages with an AMQP client",
+            Self::Record => "produce larger records with a Kafka client",
             Self::Definitions => "import the definitions in several parts",
         };
         too_large(format!("the body of this request may have at most {} KiB: {remedy}", self.max_bytes() >> 10))

@@ -12,7 +12,7 @@ use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::Fields;
 use crate::responses::node_names::NodeNames;
-use crate::responses::pagination::{QueryParams, list, long_list};
+use crate::responses::pagination::{QueryParams, flag, list, long_list};
 use crate::topology::queues::write_queue;
 use crate::{ApiResult, Management, Shared};
 
@@ -44,6 +44,7 @@ pub(crate) fn write_stream(queue: &QueueDetail, out: &mut Fields) {
         });
         let is_for_kafka = queue.info.kafka_topic().is_some() || queue.info.shown_replicas() > 1;
         out.add_some("kafka_replicas", || is_for_kafka.then(|| queue.info.shown_replicas()));
+        out.add_some("kafka_topic", || queue.info.kafka_topic());
         out.add_some("partition", || rules.partition);
     }
     let Some((usage, stream)) = queue.usage.as_ref().and_then(|it| Some((it, it.stream.as_ref()?))) else { return };
@@ -90,14 +91,23 @@ fn rows_of(stream: &QueueDetail) -> impl Iterator<Item = Row> {
 impl Management {
     async fn list_streams(&self, vhosts: Vhosts, names: NodeNames, query: &QueryParams) -> ApiResult {
         let live = self.reachable_members().await?;
-        long_list(query, self.ask(manage::Streams { vhosts }), |stream, out| {
-            write_queue(stream, &live, names, true, out)
-        })
-        .await
+        let streams = async {
+            let mut streams = self.ask(manage::Streams { vhosts }).await?;
+            if flag(query, "without_kafka_partitions") {
+                streams.retain(|stream| stream.info.kafka_topic().is_none());
+            }
+            Ok(streams)
+        };
+        long_list(query, streams, |stream, out| write_queue(stream, &live, names, true, out)).await
     }
 
     async fn list_named_consumers(&self, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
-        let rows = async { Ok(self.ask(manage::Streams { vhosts }).await?.iter().flat_map(rows_of).collect()) };
+        let min_lag_ms = query.get("min_lag_ms").map_or(Ok(0), |text| text.parse());
+        let min_lag_ms: u64 = min_lag_ms.map_err(|_| Refusal::bad("`min_lag_ms` must be a number"))?;
+        let rows = async {
+            let streams = self.ask(manage::Streams { vhosts }).await?;
+            Ok(streams.iter().flat_map(rows_of).filter(|row| row.lag_ms >= min_lag_ms).collect())
+        };
         long_list(query, rows, write_row).await
     }
 }

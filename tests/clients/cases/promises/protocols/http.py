@@ -91,6 +91,29 @@ class Http(Client):
     def kafka_topic(self) -> None:
         self.ask("PUT", "holdfast/topics/V/records", partitions=1)
 
+    @way("Write", "Quota", "Audit")
+    def produce(self) -> None:
+        self.ask("POST", "holdfast/topics/V/log/records", value="m")
+
+    @way("Read", "Audit")
+    def search_records(self) -> None:
+        self.ask("POST", "holdfast/topics/V/log/search")
+
+    @way("Configure", "Audit")
+    def configure_topic(self) -> None:
+        self.ask("POST", "holdfast/topics/V/log/config", **{"retention.ms": 60_000})
+
+    @way("Configure", "Audit")
+    def delete_topic(self) -> None:
+        self.ask("DELETE", "holdfast/topics/V/log")
+
+    @way("Read", "Audit")
+    def reset_offsets(self) -> None:
+        self.ask("POST", "holdfast/groups/V/group/reset-offsets", topic="log", to="latest")
+
+    def delete_group(self) -> None:
+        self.ask("DELETE", "holdfast/groups/V/group")
+
     @way("Configure")
     def trim(self) -> None:
         self.ask("POST", "holdfast/streams/V/log/trim", before=1)
