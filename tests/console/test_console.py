@@ -227,10 +227,10 @@ class LogIn(ConsoleTest):
         self.log_in(page, "secret", "mary")
         expect(page.get_by_role("heading", level=1)).to_have_text("Queues")
         links = page.get_by_role("navigation").get_by_role("listitem")
-        expect(links).to_have_text(["Queues", "Streams", "Exchanges", "Connections", "Channels", "Policies", "Quotas"])
+        expect(links).to_have_text(["Queues", "Streams", "Topics", "Groups", "Exchanges", "Connections", "Channels", "Policies", "Quotas"])
         expect(self.row("orders")).to_be_visible()
         self.picture("tag-management")
-        for name in ("Queues", "Streams", "Exchanges", "Policies"):
+        for name in ("Queues", "Streams", "Topics", "Exchanges", "Policies"):
             self.go(name)
             expect(page.get_by_role("button", name="New")).to_have_count(0)
         self.open_queue("orders")

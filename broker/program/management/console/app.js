@@ -9,6 +9,8 @@ import * as cluster from "./pages/cluster.js";
 import * as connections from "./pages/connections.js";
 import * as definitions from "./pages/definitions.js";
 import * as exchanges from "./pages/exchanges.js";
+import * as group from "./pages/group.js";
+import * as groups from "./pages/groups.js";
 import * as links from "./pages/links.js";
 import * as memory from "./pages/memory.js";
 import * as policies from "./pages/policies.js";
@@ -17,6 +19,9 @@ import * as queues from "./pages/queues.js";
 import * as quotas from "./pages/quotas.js";
 import * as stream from "./pages/stream.js";
 import * as streams from "./pages/streams.js";
+import * as topic from "./pages/topic.js";
+import * as topics from "./pages/topics.js";
+import * as oneUser from "./pages/user.js";
 import { forget, hasTag, learn, session, startWarnings } from "./session.js";
 import * as signOn from "./signon.js";
 
@@ -45,11 +50,13 @@ const PAGES = [
   { name: "", title: "Cluster", make: cluster.page, tags: ["monitoring", "administrator"] },
   { name: "queues", title: "Queues", make: queues.page, one: queue.page },
   { name: "streams", title: "Streams", make: streams.page, one: stream.page },
+  { name: "topics", title: "Topics", make: topics.page, one: topic.page },
+  { name: "groups", title: "Groups", make: groups.page, one: group.page },
   { name: "exchanges", title: "Exchanges", make: exchanges.page, one: exchanges.one },
   { name: "connections", title: "Connections", make: connections.page, one: connections.one },
   { name: "channels", title: "Channels", make: connections.channels },
   { name: "memory", title: "Memory", make: memory.page, tags: ["monitoring", "administrator"] },
-  { name: "users", title: "Users and virtual hosts", make: access.page, tags: ["administrator"] },
+  { name: "users", title: "Users and virtual hosts", make: access.page, one: oneUser.page, tags: ["administrator"] },
   { name: "policies", title: "Policies", make: policies.page },
   { name: "quotas", title: "Quotas", make: quotas.page },
   { name: "links", title: "Links", make: links.page, tags: ["policymaker", "monitoring", "administrator"] },

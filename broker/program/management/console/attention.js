@@ -4,7 +4,7 @@ import { counted, duration, names, perSecond } from "./format.js";
 import { lostByQueue, stateOf } from "./majority.js";
 
 /** If a message has waited for longer, the consumers of its queue are too slow or stuck. */
-const TOO_OLD_MS = 10 * 60 * 1000;
+export const TOO_OLD_MS = 10 * 60 * 1000;
 /**
  * A queue falls behind if a message has waited for `BEHIND_FOR_MS`, and the queue either has no consumer or gets more
  * than `BEHIND` times what it delivers.
@@ -14,6 +14,7 @@ const [BEHIND, BEHIND_FOR_MS] = [1.5, 60 * 1000];
 /**
  * @typedef {object} Concern
  * @property {any} queue
+ * @property {"topics" | "groups"} [page] set if `queue` names a topic or a consumer group
  * @property {string[]} [missing] the members whose copies are missing
  * @property {boolean} [lost] whether so many are missing that nobody can use the queue
  * @property {number} [count] number of queues with the same concern, if there are several
@@ -123,23 +124,29 @@ export function sourcesOfDeadLetters(queue, queues, bindings) {
 /**
  * @param {any[]} queues
  * @param {any[]} bindings
+ * @param {any[]} consumers the named consumers of streams that lag
  * @returns {Concern[]}
  */
-export function concerns(queues, bindings) {
+export function concerns(queues, bindings, consumers) {
   const graves = deadLetterQueues(queues, bindings);
   const found = queues.flatMap((queue) => concernsOf(queue, graves.has(`${queue.vhost}\n${queue.name}`)));
-  return together(found).sort((one, other) => other.weight - one.weight);
+  return [...together(found), ...concernsOfConsumers(consumers)].sort((one, other) => other.weight - one.weight);
 }
 
 /**
- * Combines the concerns of queues whose missing copies are on the same members into one.
+ * Combines the concerns of queues whose missing copies are on the same members into one, and those of a topic.
  *
  * @param {Concern[]} found
  */
 function together(found) {
   /** @type {Map<string, Concern>} */
   const firsts = new Map();
+  const topics = new Set();
   return found.filter((concern) => {
+    if (concern.page === "topics") {
+      const topic = `${concern.queue.vhost}\n${concern.queue.name}`;
+      return !topics.has(topic) && topics.add(topic);
+    }
     if (!concern.missing) return true;
     const members = `${concern.what} ${concern.missing}`;
     const first = firsts.get(members);
@@ -196,18 +203,53 @@ export function concernsOf(queue, holdsDeadLetters) {
  * @returns {Concern[]}
  */
 function concernsOfStream(queue) {
-  /** @type {Concern[]} */
-  const found = [];
-  if (queue.max_lag_ms > TOO_OLD_MS) {
-    const what = `a named consumer is behind by ${duration(queue.max_lag_ms)}`;
+  if (!queue.unlimited) return [];
+  const what = "keeps everything, until the disk is full and publishers wait";
+  /** @type {Concern} */
+  const concern = { queue, level: "warn", weight: 120, what, todo: "Set max-age or max-length-bytes by a policy." };
+  if (!queue.kafka_topic) return [concern];
+  const topic = { vhost: queue.vhost, name: queue.kafka_topic };
+  return [{ ...concern, queue: topic, page: "topics", todo: "Set the topic's retention.ms or retention.bytes." }];
+}
+
+/**
+ * The Kafka group that a named consumer stands for, or "".
+ *
+ * @param {{ name: string }} consumer
+ */
+export const groupOf = ({ name }) => (name.startsWith("kafka:") ? name.slice("kafka:".length) : "");
+
+/**
+ * @param {{ vhost: string, name: string, lag_ms: number, active: boolean }} group
+ * @returns {Concern[]}
+ */
+export function concernOfGroup(group) {
+  if (!(group.lag_ms > TOO_OLD_MS)) return [];
+  const what = `${group.active ? "is" : "has no members, and is"} behind by ${duration(group.lag_ms)}`;
+  const todo = group.active
+    ? "Add consumers to the group, or see whether they are stuck."
+    : "Start its consumers. If nobody uses the group any more, delete it.";
+  return [{ queue: group, page: "groups", level: "warn", weight: group.active ? 200 : 250, what, todo }];
+}
+
+/**
+ * Returns one concern for each group that is far behind, and one for each stream with another such consumer.
+ *
+ * @param {any[]} consumers the named consumers of streams
+ * @returns {Concern[]}
+ */
+export function concernsOfConsumers(consumers) {
+  const worst = new Map();
+  for (const it of consumers.filter((it) => it.lag_ms > TOO_OLD_MS).sort((one, other) => other.lag_ms - one.lag_ms)) {
+    const key = JSON.stringify([it.vhost, groupOf(it) || { stream: it.stream }]);
+    if (!worst.has(key)) worst.set(key, it);
+  }
+  return [...worst.values()].flatMap((it) => {
+    if (groupOf(it)) return concernOfGroup({ ...it, name: groupOf(it) });
+    const what = `its consumer ${it.name} is behind by ${duration(it.lag_ms)}`;
     const todo = "See whether it runs and keeps up. If nobody uses its name any more, let the stream forget it.";
-    found.push({ queue, level: "warn", weight: 200, what, todo });
-  }
-  if (queue.unlimited) {
-    const what = "keeps everything, until the disk is full and publishers wait";
-    found.push({ queue, level: "warn", weight: 120, what, todo: "Set max-age or max-length-bytes by a policy." });
-  }
-  return found;
+    return [{ queue: { vhost: it.vhost, name: it.stream }, level: "warn", weight: 200, what, todo }];
+  });
 }
 
 /**

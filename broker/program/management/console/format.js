@@ -90,6 +90,22 @@ export function moment(ms) {
   return local.toISOString().slice(0, 19).replace("T", " ");
 }
 
+export const TIME_EXAMPLE = "2026-12-24 09:41";
+
+/**
+ * Reads a local date and time that the user has written, as milliseconds since 1970.
+ *
+ * @param {string} text
+ * @param {string} [complaint] the error's message
+ */
+export function readTime(text, complaint = `That is no time. Write a local time such as ${TIME_EXAMPLE}.`) {
+  const [, year, month, day, time = "00:00"] = /^(\d{4})-(\d\d)-(\d\d)(?:[ T](\d\d:\d\d(?::\d\d)?))?$/.exec(text) ?? [];
+  const date = new Date(`${year}-${month}-${day}T${time}`);
+  // A day that the month lacks would become one of the next month.
+  if (date.getDate() !== Number(day) || date.getTime() < 0) throw new RangeError(complaint);
+  return date.getTime();
+}
+
 /**
  * Says how old the figures of a queue or a member are if it was too slow to send new ones.
  *

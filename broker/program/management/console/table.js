@@ -2,7 +2,7 @@
 
 import { get, path } from "./api.js";
 import { fill, h, loading } from "./dom.js";
-import { count } from "./format.js";
+import { at, count } from "./format.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 
@@ -19,6 +19,18 @@ const PAGE_SIZE = 50;
 const VHOST = "holdfast-vhost";
 /** The last order of each list. It is kept for users who open a row and then return to the list. */
 const orders = /** @type {Map<string, { sort: string, descending: boolean }>} */ (new Map());
+
+/**
+ * @param {string} title
+ * @param {string} field a path such as `message_stats.publish`
+ * @returns {Column}
+ */
+export const numberColumn = (title, field, format = count) => ({
+  title,
+  sort: field,
+  number: true,
+  show: (row) => format(at(row, field)),
+});
 
 export class RemoteTable {
   /**

@@ -2,7 +2,7 @@
 
 import { get, mustBeNew, path, put, remove } from "../api.js";
 import { ask } from "../dialogs.js";
-import { fill, h, loading, named } from "../dom.js";
+import { fill, h, link, loading, named } from "../dom.js";
 import { names } from "../format.js";
 import { editLimits, limitsText, OF_USERS, OF_VHOSTS } from "./limits.js";
 
@@ -68,9 +68,9 @@ export function page() {
         ),
       );
       return [
-        h("b", {}, named(user.name)),
+        h("a", { href: link("users", user.name) }, h("b", {}, named(user.name))),
         user.tags.map((/** @type {string} */ tag) => h("span", { class: "tag" }, tag)),
-        list.length > 0 ? list : "enters no virtual host",
+        list.length > 0 ? list : "none",
         limitsText(OF_USERS, ofUser(user.name)),
         [
           button("Permissions", `Permissions of ${user.name}`, () => permit(user.name, hosts, own, refresh)),

@@ -1,7 +1,7 @@
 // The first page: the members by zone, what stops if a zone is lost, queues with problems, and repairs.
 
 import { get } from "../api.js";
-import { concerns } from "../attention.js";
+import { concerns, TOO_OLD_MS } from "../attention.js";
 import { RateChart, ratesOf } from "../chart.js";
 import { fill, h, link, loading } from "../dom.js";
 import { at, count, counted, duration, names, perSecond, size } from "../format.js";
@@ -49,6 +49,7 @@ const COLUMNS = [
   "message_stats.deliver_get_details.rate",
   "oldest_message_age_ms",
   "unlimited",
+  "kafka_topic",
   "max_lag_ms",
 ].join(",");
 
@@ -103,7 +104,9 @@ export function page() {
     // Bindings are not fetched at each refresh: there can be many, and they change rarely.
     if (refreshes % BINDINGS_EVERY === 0) bindings = await get(`bindings?columns=${BINDING_COLUMNS}`);
     refreshes += 1;
-    const found = concerns(queues, bindings);
+    const isBehind = queues.some((/** @type {any} */ queue) => queue.max_lag_ms > TOO_OLD_MS);
+    const lagging = isBehind ? await get(`holdfast/stream-consumers?min_lag_ms=${TOO_OLD_MS}`) : [];
+    const found = concerns(queues, bindings, lagging);
     drawHeadline(headline, cluster, found, archive, links);
     drawMembers(cluster, queues);
     fill(attention, h("h2", {}, "Queues that need you"), concernList(found));
@@ -129,6 +132,8 @@ export function page() {
   function drawTotals(queues) {
     // The messages of streams wait for nobody.
     const plain = queues.filter((queue) => queue.type !== "stream");
+    const streams = queues.filter((queue) => queue.type === "stream" && !queue.kafka_topic);
+    const topics = new Set(queues.filter((it) => it.kafka_topic).map((it) => `${it.vhost}\n${it.kafka_topic}`));
     const all = (/** @type {string} */ name) =>
       count(plain.reduce((/** @type {number} */ sum, /** @type {any} */ queue) => sum + (queue[name] ?? 0), 0));
     fill(
@@ -137,7 +142,8 @@ export function page() {
       " ready, ",
       h("b", {}, all("messages_unacknowledged")),
       ` unacked, in ${counted(plain.length, "queue")}`,
-      queues.length > plain.length && `; ${counted(queues.length - plain.length, "stream")}`,
+      streams.length > 0 && `; ${counted(streams.length, "stream")}`,
+      topics.size > 0 && `; ${counted(topics.size, "topic")}`,
     );
     const sumOf = (/** @type {string} */ name) =>
       queues.reduce(
@@ -170,6 +176,12 @@ function drawBusiest(line, clients) {
 const stoppedOf = (queues) => queues.filter((queue) => ["lost", "leaderless"].includes(stateOf(queue)));
 
 /**
+ * @param {{ name: string }} object
+ * @param {"topics" | "groups" | undefined} kind
+ */
+const titleOf = ({ name }, kind) => (kind ? `${{ topics: "Topic", groups: "Group" }[kind]} ${name}` : name);
+
+/**
  * Names the worst of several problems.
  *
  * @param {any[]} members those with a problem
@@ -179,9 +191,9 @@ const stoppedOf = (queues) => queues.filter((queue) => ["lost", "leaderless"].in
  */
 function worstOf(members, concerns, archive, links) {
   const all = [
-    ...concerns.map(({ weight, queue, count: several, what }) => ({
+    ...concerns.map(({ weight, queue, page, count: several, what }) => ({
       weight,
-      name: several ? counted(several, "queue") : queue.name,
+      name: several ? counted(several, "queue") : titleOf(queue, page),
       what,
     })),
     ...members.map((it) => ({ weight: weightOf(it), name: it.name, what: trouble(it) })),
@@ -259,13 +271,13 @@ function concernList(found) {
     return h("p", { class: "none" }, "None. Each queue has its replicas, and nothing waits for long.");
   const rows = found
     .slice(0, SHOWN)
-    .map(({ queue, count: several, level, what, todo }) =>
+    .map(({ queue, page, count: several, level, what, todo }) =>
       h(
         "li",
         { class: level },
         several
           ? h("a", { href: link("queues") }, counted(several, "queue"))
-          : h("a", { href: link("queues", queue.vhost, queue.name) }, queue.name),
+          : h("a", { href: link(page ?? "queues", queue.vhost, queue.name) }, titleOf(queue, page)),
         h("span", {}, several ? `: ${what}. ` : ` ${what}. `),
         h("em", {}, todo),
       ),

@@ -1,13 +1,15 @@
 // The clients of all members and their channels, and the button to close a connection.
 
 import { get, path, remove } from "../api.js";
+import { TableCard } from "../cards.js";
 import { RateChart } from "../chart.js";
 import { ask } from "../dialogs.js";
 import { fill, h, link, loading, named } from "../dom.js";
 import { at, count, duration, perSecond, size, sizePerSecond } from "../format.js";
 import { isAdministrator, session } from "../session.js";
 import { RemoteTable } from "../table.js";
-import { ends } from "./publishers.js";
+import { byRate, ends, rateOf, totalOf } from "./publishers.js";
+import { topicLink } from "./topics.js";
 
 /** @param {any} connection */
 const product = ({ client_properties: { product = "", version = "" } = {} }) =>
@@ -173,6 +175,18 @@ export function one(name) {
   const titles = ["Channel", "Mode", "Publishes to", "Fills", "Consumes from", "Prefetch", "Unacked", "In", "Out"];
   /** @type {any} */
   let connection = { name };
+  const topics = new TableCard({
+    title: "Topics",
+    columns: ["Topic", "Role", "Rate", "Records"],
+    texts: 2,
+    row: (it) => [
+      [topicLink(connection.vhost, it.topic)],
+      ["publish" in it.stats ? "producer" : "consumer"],
+      [perSecond(rateOf(it))],
+      [count(totalOf(it))],
+    ],
+    empty: "This connection has carried no records. A Kafka client often has several connections.",
+  });
   const leave = () => {
     location.hash = link("connections");
   };
@@ -218,6 +232,11 @@ export function one(name) {
     shown.title = clientName(connection);
     fill(heading, shown.title);
     closing.hidden = !mayClose(connection.user);
+    if (connection.produces) {
+      // Kafka has no channels.
+      if (rows.isConnected) rows.closest("section")?.replaceWith(topics.element);
+      topics.draw(byRate([...connection.produces, ...connection.fetches]));
+    }
     const consumers = await get(`consumers/${path(connection.vhost)}`);
     // A consumer may not have got any message yet.
     const sources = (/** @type {any} */ channel) => {

@@ -11,15 +11,15 @@ const IN_CELL = 5;
 const DEFAULT = "amq.default";
 
 /** @param {any} it an entry of one of the lists that the member adds to queues, exchanges and channels */
-const rateOf = (it) => at(it, "stats.publish_details.rate") ?? at(it, "stats.deliver_get_details.rate") ?? 0;
+export const rateOf = (it) => at(it, "stats.publish_details.rate") ?? at(it, "stats.deliver_get_details.rate") ?? 0;
 /** @param {any} it */
-const totalOf = (it) => at(it, "stats.publish") ?? at(it, "stats.deliver_get") ?? 0;
+export const totalOf = (it) => at(it, "stats.publish") ?? at(it, "stats.deliver_get") ?? 0;
 
 /**
  * @param {any[] | undefined} list
  * @returns {any[]} the busiest first
  */
-const byRate = (list) => [...(list ?? [])].sort((a, b) => rateOf(b) - rateOf(a) || totalOf(b) - totalOf(a));
+export const byRate = (list) => [...(list ?? [])].sort((a, b) => rateOf(b) - rateOf(a) || totalOf(b) - totalOf(a));
 
 /** @param {{ name: string, vhost: string }} exchange */
 const exchangeLink = ({ name, vhost }) =>
@@ -108,6 +108,11 @@ export function drawPublishers(card, queue, graveOf) {
   const through = incoming
     .slice(0, IN_CELL)
     .map((it, place) => [place === 0 ? "Through " : ", ", exchangeLink(it.exchange), ` ${perSecond(rateOf(it))}`]);
+  // Kafka's records pass no exchange, so only the stream's own count tells of producers that have left.
+  const none =
+    queue.next_offset > 0
+      ? "No connected client is known to have published to it."
+      : "No client has published to it since the members started.";
   const isAnonymous = publishers.length === 0 && incoming.length > 0;
   fill(
     card,
@@ -116,8 +121,7 @@ export function drawPublishers(card, queue, graveOf) {
     isAnonymous && h("p", {}, "Those who published to it have closed their channels."),
     through.length > 0 && h("p", {}, through.flat()),
     graveOf.length > 0 && h("p", {}, `It gets the dead letters of ${names(graveOf)}.`),
-    incoming.length + publishers.length + graveOf.length === 0 &&
-      h("p", { class: "none" }, "No client has published to it since the members started."),
+    incoming.length + publishers.length + graveOf.length === 0 && h("p", { class: "none" }, none),
   );
 }
 

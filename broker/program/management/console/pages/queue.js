@@ -165,11 +165,20 @@ export function page(vhost, name) {
  * @param {HTMLElement} list
  * @param {any} queue
  * @param {boolean} holdsDeadLetters
+ * @param {import("../attention.js").Concern[]} [more]
  */
-export function drawAdvice(list, queue, holdsDeadLetters) {
+export function drawAdvice(list, queue, holdsDeadLetters, more = []) {
   // The card "Copies" already shows which copies are missing. They are mentioned here only if the queue has stopped
   // because of them.
   const found = concernsOf(queue, holdsDeadLetters).filter((it) => it.lost || !it.missing);
+  drawConcerns(list, [...found, ...more]);
+}
+
+/**
+ * @param {HTMLElement} list
+ * @param {import("../attention.js").Concern[]} found
+ */
+export function drawConcerns(list, found) {
   list.hidden = found.length === 0;
   fill(
     list,

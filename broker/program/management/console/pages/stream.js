@@ -1,20 +1,26 @@
 // One stream: its offsets, its consumers with their lag, its messages, and the actions for it.
 
 import { get, path } from "../api.js";
+import { concernsOfConsumers, groupOf } from "../attention.js";
+import { card, fact } from "../cards.js";
 import { RateChart, ratesOf } from "../chart.js";
-import { fill, h, link, loading, named } from "../dom.js";
-import { count, duration, moment, size } from "../format.js";
+import { fill, h, link, named } from "../dom.js";
+import { count, duration, moment, perSecond, size } from "../format.js";
 import { stateOf } from "../majority.js";
 import { may } from "../session.js";
-import { clientOf, drawPublishers, table } from "./publishers.js";
+import { groupLink } from "./groups.js";
+import { byRate, clientOf, drawPublishers, rateOf, table } from "./publishers.js";
 import { drawAdvice, drawBindings, drawCopies, drawRules } from "./queue.js";
 import { state } from "./queues.js";
 import { offsetActions, streamActions } from "./streamactions.js";
 import { StreamMessages } from "./streammessages.js";
 import { retentionOf, tagsOf } from "./streams.js";
+import { topicLink } from "./topics.js";
 
 /** Maximum number of consumers, and of names, that are listed. Those with the largest lag come first. */
 const LISTED = 50;
+/** Maximum number of warnings about lag. */
+const WARNINGS = 3;
 /** The kinds of rates in the chart. */
 const KINDS = ["publish", "deliver_get"];
 
@@ -31,8 +37,6 @@ export function page(vhost, name) {
     ],
     async (query) => ratesOf((await get(`${where}?${query}`)).message_stats, KINDS),
   );
-  const card = (/** @type {string} */ title, kind = "card") =>
-    h("section", { class: kind, "aria-label": title }, h("h2", {}, title), loading());
   const advice = h("ul", { class: "card wide attention", "aria-label": "What needs you", hidden: true });
   const [facts, copies, publishers] = [card("Figures"), card("Replicas"), card("Publishers", "card wide")];
   const [offsets, consumers] = [card("Named consumers", "card wide"), card("Consumers", "card wide")];
@@ -40,6 +44,8 @@ export function page(vhost, name) {
   const messages = may("read", vhost, name) ? new StreamMessages(vhost, name) : null;
   /** @type {any} */
   let stream = { name };
+  /** @type {import("../attention.js").Concern[]} */
+  let lagging = [];
   const again = async () => {
     await refresh();
     await messages?.refresh();
@@ -72,7 +78,7 @@ export function page(vhost, name) {
       if (element.isConnected) location.replace(link("queues", vhost, name));
       return;
     }
-    drawAdvice(advice, stream, false);
+    drawAdvice(advice, stream, false, lagging);
     drawFacts(facts, stream);
     drawCopies(copies, stream);
     drawConsumers(consumers, stream);
@@ -84,6 +90,10 @@ export function page(vhost, name) {
     }
     const query = `page=1&page_size=${LISTED}&sort=lag&sort_reverse=true`;
     const names = stream.named_consumers > 0 && (await get(`holdfast/streams/${path(vhost, name)}/consumers?${query}`));
+    lagging = concernsOfConsumers(names ? names.items : [])
+      .slice(0, WARNINGS)
+      .map((it) => (it.page ? { ...it, what: `group ${it.queue.name} ${it.what}` } : it));
+    drawAdvice(advice, stream, false, lagging);
     drawOffsets(offsets, stream, names ? names.items : [], refresh);
   }
   return { element, refresh, title: name, start: async () => messages?.refresh() };
@@ -94,8 +104,6 @@ export function page(vhost, name) {
  * @param {any} stream
  */
 function drawFacts(card, stream) {
-  const fact = (/** @type {string} */ label, /** @type {import("../dom.js").Child} */ value) =>
-    h("div", {}, h("dt", {}, label), h("dd", {}, value));
   fill(
     card,
     h("h2", {}, "Figures"),
@@ -103,6 +111,7 @@ function drawFacts(card, stream) {
     h(
       "dl",
       { class: stream.stale_since_ms !== undefined && "old" },
+      stream.kafka_topic && fact("topic", topicLink(stream.vhost, stream.kafka_topic)),
       fact("messages", h("b", {}, count(stream.messages))),
       fact("size", size(stream.message_bytes)),
       fact("keeps", retentionOf(stream)),
@@ -123,7 +132,7 @@ function drawFacts(card, stream) {
 function drawOffsets(card, stream, names, refresh) {
   const mayChange = may("read", stream.vhost, stream.name);
   const row = (/** @type {any} */ it) => [
-    [named(it.name)],
+    [groupOf(it) ? groupLink(stream.vhost, groupOf(it)) : named(it.name)],
     [
       h("span", { class: it.active ? "state good" : "state" }, it.active ? "active" : "no consumer"),
       it.waiting > 0 && h("small", { class: "whole" }, `${count(it.waiting)} waiting`),
@@ -131,7 +140,7 @@ function drawOffsets(card, stream, names, refresh) {
     [it.offset],
     [count(it.lag)],
     [it.lag > 0 ? duration(it.lag_ms) : "–"],
-    ...(mayChange ? [it.name.startsWith("kafka:") ? ["Kafka group"] : offsetActions(it, refresh)] : []),
+    ...(mayChange ? [groupOf(it) ? ["Kafka group"] : offsetActions(it, refresh)] : []),
   ];
   const titles = ["Name", "State", "Stored offset", "Lag", "Behind by", ...(mayChange ? ["Actions"] : [])];
   const none =
@@ -164,13 +173,29 @@ function drawConsumers(card, stream) {
     [count(it.messages_unacknowledged)],
   ];
   const titles = ["Client", "Tag", "Next offset", "Lag", "Prefetch", "Unacked"];
+  // Kafka has no channels.
+  const fetchers = byRate(stream.deliveries).filter((it) => it.channel_details.number === 0);
   // Users without the tag `monitoring` see only their own consumers.
-  const more = Math.max(stream.consumers ?? 0, consumers.length) - Math.min(consumers.length, LISTED);
+  const more =
+    Math.max(stream.consumers ?? 0, consumers.length) -
+    Math.min(consumers.length, LISTED) -
+    Math.min(fetchers.length, LISTED);
+  const fetcher = (/** @type {any} */ it) => [clientOf(it.channel_details), [perSecond(rateOf(it))]];
   fill(
     card,
     h("h2", {}, `Consumers (${count(stream.consumers)})`),
+    fetchers.length > 0 && table(["Kafka client", "Rate"], 1, fetchers.slice(0, LISTED).map(fetcher)),
     consumers.length > 0 && table(titles, 2, consumers.slice(0, LISTED).map(row)),
-    stream.consumers === 0 && consumers.length === 0 && h("p", { class: "none" }, "Nobody reads it now."),
-    more > 0 && h("p", {}, consumers.length > 0 ? `and ${count(more)} more` : "They belong to other users."),
+    stream.consumers === 0 &&
+      consumers.length + fetchers.length === 0 &&
+      h("p", { class: "none" }, "Nobody reads it now."),
+    more > 0 &&
+      h(
+        "p",
+        {},
+        consumers.length + fetchers.length > 0
+          ? `and ${count(more)} more`
+          : "They belong to other users, or are idle Kafka clients.",
+      ),
   );
 }

@@ -1,9 +1,9 @@
 // The actions for one stream: publish, bind, trim, delete; move or delete a stored offset.
 
 import { path, post, put, remove } from "../api.js";
+import { button } from "../cards.js";
 import { ask } from "../dialogs.js";
-import { h } from "../dom.js";
-import { counted } from "../format.js";
+import { counted, readTime } from "../format.js";
 import { may } from "../session.js";
 import { publishForm } from "./messages.js";
 import { bind, drop } from "./queueactions.js";
@@ -20,15 +20,8 @@ export const PLACES = "An offset, first, last, next, or a local time such as 202
 export function readPlace(key, written) {
   const text = written.trim();
   if (/^(\d+|first|last|next)$/.test(text)) return { [key]: text };
-  const [, year, month, day, time = "00:00"] = /^(\d{4})-(\d\d)-(\d\d)(?:[ T](\d\d:\d\d(?::\d\d)?))?$/.exec(text) ?? [];
-  const date = new Date(`${year}-${month}-${day}T${time}`);
-  // A day that the month lacks would become one of the next month.
-  if (date.getDate() !== Number(day) || date.getTime() < 0) throw new RangeError(`That is no place. ${PLACES}`);
-  return { [`${key}_ms`]: String(date.getTime()) };
+  return { [`${key}_ms`]: String(readTime(text, `That is no place. ${PLACES}`)) };
 }
-
-const button = (/** @type {string} */ text, /** @type {() => void} */ act, kind = "") =>
-  h("button", { type: "button", class: kind, onclick: act }, text);
 
 /**
  * Returns the buttons of a stream's page.

@@ -45,6 +45,7 @@ export function page() {
     where: "holdfast/streams",
     label: "streams",
     finds: "name, virtual host or policy",
+    query: "&without_kafka_partitions=true",
     sort: "name",
     empty: "There is no stream yet. A stream keeps its messages, so that many consumers can read them, and again.",
     columns: [
@@ -65,8 +66,15 @@ export function page() {
     ],
   });
   if (declares()) table.tools.append(h("button", { type: "button", class: "main", onclick: declare }, "New stream"));
+  const hint = h(
+    "p",
+    { class: "path" },
+    "The partitions of Kafka topics are under ",
+    h("a", { href: link("topics") }, "Topics"),
+    ".",
+  );
   return {
-    element: h("div", {}, h("h1", {}, "Streams"), table.element),
+    element: h("div", {}, h("h1", {}, "Streams"), table.element, hint),
     refresh: () => table.refresh(),
     title: "Streams",
   };
