@@ -46,7 +46,7 @@ class KafkaTest(ConsoleTest):
         self.producer = Producer(settings("checkout") | {"allow.auto.create.topics": False, "enable.idempotence": True})
         self.addCleanup(delattr, self, "producer")
         for n in range(120):
-            value = json.dumps({"payment": n, "note": MARKUP})
+            value = json.dumps({"payment": n, "cents": 499 + 37 * n})
             self.producer.produce(self.topic, value, f"customer-{n % 40}", n % partitions, timestamp=(START + 60 * n) * 1000, headers={"via": MARKUP})
         self.assertEqual(self.producer.flush(TIMEOUT), 0)
         self.consumer = Consumer(settings("invoicer") | {"group.id": self.group, "enable.auto.commit": False})
@@ -74,12 +74,12 @@ class KafkaTest(ConsoleTest):
         self.follow(name)
 
     def look(self, name: str) -> None:
-        """The page is accessible, and neither it nor its dialog scrolls sideways on a phone."""
+        """The page is accessible, and nothing in it scrolls sideways on a phone."""
         self.assert_accessible(self.page, name)
         for screen in PHONE, SCREEN:
             self.page.set_viewport_size(screen)  # type: ignore[arg-type]
             self.picture(f"{name}-{screen['width']}", whole=self.page.get_by_role("dialog").count() == 0)
-            self.assertFalse(self.page.evaluate("[...document.querySelectorAll('html, dialog')].some(it => it.scrollWidth > it.clientWidth)"), name)
+            self.assertFalse(self.page.evaluate("[...document.querySelectorAll('html, dialog, .scrolls')].some(it => it.scrollWidth > it.clientWidth)"), name)
 
 
 class Tour(KafkaTest):
@@ -93,6 +93,7 @@ class Tour(KafkaTest):
         expect(self.card("Records").locator("dd").first).to_have_text(MARKUP)
         expect(self.row("checkout")).to_contain_text("producer")
         expect(self.row(self.group)).to_contain_text("active114")
+        expect(self.card("Partitions").locator(".state")).to_have_text(["running"] * 3)
         self.look("topic")
         self.card("Partitions").get_by_role("link", name="1", exact=True).click()
         expect(self.card("Publishers")).to_contain_text("checkout")
@@ -240,13 +241,17 @@ class Actions(KafkaTest):
 @pytest.mark.slow
 class ManyTopics(KafkaTest):
     def test_500_topics_are_paged_sorted_and_searched(self) -> None:
-        self.go("Streams")
+        # The first page would ask for every new partition.
+        self.go("Policies")
         self.fill(12)
         admin = AdminClient(settings("admin"))
         for first in range(0, 499, 50):
             for future in admin.create_topics([NewTopic(f"events-{n:03}", 1) for n in range(first, min(499, first + 50))]).values():
                 future.result(TIMEOUT)
+        self.go("Streams")
         expect(self.page.get_by_text("There is no stream yet")).to_be_visible()
+        self.go("Queues")
+        expect(self.page.get_by_text("6 queues", exact=True)).to_be_visible()
         self.go("Topics")
         rows = self.page.locator("tbody tr")
         expect(self.page.get_by_text("500 topics")).to_be_visible()

@@ -488,6 +488,7 @@ pub(super) fn queue_names_in(vhosts: &Vhosts, metadata: Option<&MetaMachine>) ->
             name: name.clone(),
             policy: policy.and_then(|policy| policy.user.clone()),
             operator_policy: policy.and_then(|policy| policy.operator.clone()),
+            is_kafka_partition: meta.queue(queue).is_some_and(|info| info.kafka_topic().is_some()),
         }
     });
     named.collect()

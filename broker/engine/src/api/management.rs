@@ -480,6 +480,7 @@ pub struct QueueName {
     /// The names of the policy and of the operator policy that apply to the queue.
     pub policy: Option<String>,
     pub operator_policy: Option<String>,
+    pub is_kafka_partition: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

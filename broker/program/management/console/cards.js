@@ -30,7 +30,7 @@ export class TableCard {
   constructor(settings) {
     this.settings = settings;
     this.page = 1;
-    this.element = card(settings.title, "card wide");
+    this.element = card(settings.title, "card wide stacks");
   }
 
   /** @param {any[]} items */

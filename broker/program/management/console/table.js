@@ -164,7 +164,9 @@ export class RemoteTable {
       h(
         "tr",
         { class: row.stale_since_ms !== undefined && "old" },
-        this.columns.map((column) => h("td", { class: column.number ? "number" : undefined }, column.show(row))),
+        this.columns.map((column) =>
+          h("td", { class: column.number ? "number" : undefined, "data-title": column.title }, column.show(row)),
+        ),
       ),
     );
     const place = this.vhost === "" ? "here" : `in virtual host ${this.vhost}`;

@@ -276,7 +276,7 @@ function concernList(found) {
         "li",
         { class: level },
         several
-          ? h("a", { href: link("queues") }, counted(several, "queue"))
+          ? h("a", { href: link(queue.kafka_topic ? "topics" : "queues") }, counted(several, "queue"))
           : h("a", { href: link(page ?? "queues", queue.vhost, queue.name) }, titleOf(queue, page)),
         h("span", {}, several ? `: ${what}. ` : ` ${what}. `),
         h("em", {}, todo),

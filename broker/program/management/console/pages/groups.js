@@ -44,7 +44,7 @@ export function page() {
     ],
   });
   return {
-    element: h("div", {}, h("h1", {}, "Groups"), table.element),
+    element: h("div", { class: "stacks" }, h("h1", {}, "Groups"), table.element),
     refresh: () => table.refresh(),
     title: "Groups",
   };

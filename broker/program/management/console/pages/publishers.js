@@ -71,7 +71,7 @@ export const table = (titles, texts, rows) =>
           h(
             "tr",
             {},
-            row.map((cell, at) => h("td", { class: at >= texts && "number" }, cell)),
+            row.map((cell, at) => h("td", { class: at >= texts && "number", "data-title": titles[at] }, cell)),
           ),
         ),
       ),

@@ -78,6 +78,7 @@ export function page() {
   });
   const table = new RemoteTable({
     where: "queues",
+    query: "&without_kafka_partitions=true",
     label: "queues",
     finds: "name, virtual host or policy",
     sort: "name",

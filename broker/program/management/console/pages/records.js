@@ -75,7 +75,7 @@ export class Records {
       h(
         "div",
         { class: "filters" },
-        field("text", "Text", "in key, value, headers"),
+        field("text", "Text", "anywhere"),
         field("key", "Key", "exactly"),
         field("partitions", "Partitions", "all, or 0,3"),
         field("from", "From", "offset or time"),
@@ -218,7 +218,10 @@ export class Records {
     } while (page.remaining_offsets > 0 && run.bytes < MAX_BYTES);
     fill(this.list, records.reverse().map(showRecord));
     const which = page.remaining_offsets > 0 ? "some partitions" : "the partitions";
-    const none = "The last offsets have no records. A search begins at the oldest.";
+    const isNew = page.cursor.every((/** @type {any} */ it) => it.end === 0);
+    const none = isNew
+      ? "There are no records yet."
+      : "The last offsets have no records. A search begins at the oldest.";
     fill(
       this.status,
       records.length > 0 ? `The last records of ${which}, newest first. Looking changes nothing for consumers.` : none,

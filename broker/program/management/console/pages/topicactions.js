@@ -15,7 +15,7 @@ import { declares } from "../session.js";
  */
 export const SETTINGS = [
   { name: "cleanup.policy", choices: ["", "delete", "compact", "compact,delete"] },
-  { name: "retention.ms", hint: "Or 12h, 7d. -1: no limit." },
+  { name: "retention.ms", hint: "Milliseconds, 12h or 7d. No limit: -1." },
   { name: "retention.bytes", hint: "Of each partition." },
   { name: "max.message.bytes" },
   { name: "min.insync.replicas" },

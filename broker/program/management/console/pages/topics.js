@@ -47,7 +47,7 @@ export function page() {
   });
   if (declares()) table.tools.append(button("New topic", create, "main"));
   return {
-    element: h("div", {}, h("h1", {}, "Topics"), table.element),
+    element: h("div", { class: "stacks" }, h("h1", {}, "Topics"), table.element),
     refresh: () => table.refresh(),
     title: "Topics",
   };

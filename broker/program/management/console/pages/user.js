@@ -100,7 +100,7 @@ export function page(name) {
     fill(
       overlap,
       both.length > 0 &&
-        `In ${names(both)}, the permissions apply to Kafka too: ACLs add to them, and restrict nothing.`,
+        `In virtual host ${names(both)}, the permissions apply to Kafka too: ACLs add to them, and restrict nothing.`,
     );
   }
   return { element, refresh, title: name };

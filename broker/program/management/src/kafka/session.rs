@@ -133,7 +133,9 @@ impl KafkaSession {
             let mut frame = vec![0; self.stream.read_u32().await? as usize];
             self.stream.read_exact(&mut frame).await.map(|_| frame)
         };
-        let closed = |_| Refusal::unavailable("this member cannot serve Kafka requests now; its log says why");
+        let closed = |_| {
+            Refusal::unavailable("this member cannot serve Kafka requests now, perhaps for lack of quorum; see its log")
+        };
         let frame = timeout(RESPONSE_TIMEOUT, exchange).await.map_err(|_| late())?.map_err(closed)?;
         Response::decode(frame.into(), &header).map_err(|_| Refusal::unexpected_reply())
     }

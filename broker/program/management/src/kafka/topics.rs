@@ -32,6 +32,7 @@ const PARTITION_FIELDS: &[&str] = &[
     "online",
     "copies",
     "messages",
+    "messages_ready",
     "message_bytes",
     "message_stats",
     "first_offset",

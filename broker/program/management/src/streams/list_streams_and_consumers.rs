@@ -12,8 +12,8 @@ use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::Fields;
 use crate::responses::node_names::NodeNames;
-use crate::responses::pagination::{QueryParams, flag, list, long_list};
-use crate::topology::queues::write_queue;
+use crate::responses::pagination::{QueryParams, list, long_list};
+use crate::topology::queues::{listed, write_queue};
 use crate::{ApiResult, Management, Shared};
 
 pub(crate) fn router() -> Router<Arc<Management>> {
@@ -91,13 +91,7 @@ fn rows_of(stream: &QueueDetail) -> impl Iterator<Item = Row> {
 impl Management {
     async fn list_streams(&self, vhosts: Vhosts, names: NodeNames, query: &QueryParams) -> ApiResult {
         let live = self.reachable_members().await?;
-        let streams = async {
-            let mut streams = self.ask(manage::Streams { vhosts }).await?;
-            if flag(query, "without_kafka_partitions") {
-                streams.retain(|stream| stream.info.kafka_topic().is_none());
-            }
-            Ok(streams)
-        };
+        let streams = async { Ok(listed(self.ask(manage::Streams { vhosts }).await?, query)) };
         long_list(query, streams, |stream, out| write_queue(stream, &live, names, true, out)).await
     }
 

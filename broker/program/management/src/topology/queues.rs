@@ -70,12 +70,14 @@ impl Management {
         let (counted, listing, live) = (with_totals(query), Listing::of(&query.0)?, self.reachable_members().await?);
         let write = |queue: &QueueDetail, out: &mut Fields| write_queue(queue, &live, names, counted, out);
         if !listing.is_page_by(&NAMING) {
-            return long_list(query, self.queues(vhosts, None, counted), write).await;
+            let queues = async { Ok(listed(self.queues(vhosts, None, counted).await?, query)) };
+            return long_list(query, queues, write).await;
         }
         // The names decide which queues are on the page, so nobody needs to describe or count the others.
         let (queues, counts) = {
             let _permit = long_list_permit().await;
-            let all = self.ask(manage::QueueNames { vhosts }).await?;
+            let mut all = self.ask(manage::QueueNames { vhosts }).await?;
+            all.retain(|it| !(it.is_kafka_partition && flag(query, WITHOUT_PARTITIONS)));
             let chosen = long_work(|| listing.choose(&all, write_name)).await?;
             (chosen.items.iter().map(|it| it.queue).collect(), chosen.counts)
         };
@@ -86,6 +88,17 @@ impl Management {
     async fn has_queue(&self, caller: &Caller, vhost: &str, name: &str) -> Result<bool, Refusal> {
         Ok(!self.queues(caller.sees(vhost)?, Some(name.to_owned()), false).await?.is_empty())
     }
+}
+
+/// The console shows the partitions of Kafka topics only with their topics.
+const WITHOUT_PARTITIONS: &str = "without_kafka_partitions";
+
+/// Removes the queues that the query hides.
+pub(crate) fn listed(mut queues: Vec<QueueDetail>, query: &QueryParams) -> Vec<QueueDetail> {
+    if flag(query, WITHOUT_PARTITIONS) {
+        queues.retain(|queue| queue.info.kafka_topic().is_none());
+    }
+    queues
 }
 
 fn with_totals(query: &QueryParams) -> bool {

@@ -16,7 +16,8 @@ class Http(Client):
         member = brokers.Broker("member", [], [f"{HOST}:{login.ports['management']}"], Path())
         parts = [login.vhost if it == "V" else it for it in path.split("/")]
         status, content = member.ask(method, *parts, body=body or None, login=f"{login.user}:{login.password}")
-        if status in (400, 401):
+        # As over Kafka, a record that a storage quota rejects may be retried.
+        if status in (400, 401) or (status == 503 and "max-stored-bytes" in content["reason"]):
             raise RefusedError(content)
         assert status < 300, (status, content)
         return content
