@@ -68,6 +68,10 @@ impl Broker {
         self.call(http::Method::GET, path).await
     }
 
+    pub async fn post(&self, path: &str, body: &serde_json::Value) -> Result<serde_json::Value, CallError> {
+        self.client.call(http::Method::POST, path, Some(body), self.forward.timeout).await
+    }
+
     /// Sends a request without a body.
     pub async fn call(&self, method: http::Method, path: &str) -> Result<serde_json::Value, CallError> {
         self.client.call(method, path, None, self.forward.timeout).await

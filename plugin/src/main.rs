@@ -9,6 +9,7 @@ mod chaos_drill;
 mod completion;
 mod console;
 mod export_backup_manifests;
+mod kafka_commands;
 mod kube_client;
 mod kubectl_flags;
 mod operator_liveness;
@@ -67,6 +68,12 @@ enum Command {
     Unacked(queue_incident_commands::ListArguments),
     /// Close a client's connection, which requeues its unacknowledged messages
     CloseConnection(queue_incident_commands::CloseArguments),
+    /// List Kafka topics with their size, throughput and lag
+    Topics(kafka_commands::TopicsArguments),
+    /// List Kafka consumer groups with their state and lag, or show one
+    Groups(kafka_commands::GroupsArguments),
+    /// Preview a reset of a consumer group's offsets, or carry it out with --execute
+    ResetOffsets(kafka_commands::ResetArguments),
     /// Start now what waits for a maintenance window
     Maintain(start_maintenance_now::Arguments),
     /// Restart all members one at a time, or only one, as safely as an upgrade
@@ -151,6 +158,11 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
         }
         Command::CloseConnection(arguments) => {
             interruptible(queue_incident_commands::close(connection, output, arguments)).await
+        }
+        Command::Topics(arguments) => interruptible(kafka_commands::topics(connection, output, arguments)).await,
+        Command::Groups(arguments) => interruptible(kafka_commands::groups(connection, output, arguments)).await,
+        Command::ResetOffsets(arguments) => {
+            interruptible(kafka_commands::reset_offsets(connection, output, arguments)).await
         }
         Command::Maintain(arguments) => interruptible(start_maintenance_now::run(connection, output, arguments)).await,
         Command::Restart(arguments) => interruptible(restart_replace::restart(connection, output, arguments)).await,

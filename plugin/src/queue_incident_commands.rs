@@ -74,7 +74,7 @@ impl QueueArguments {
 }
 
 /// Any member serves these requests.
-async fn reach(connection: &Connection, cluster: Option<&str>) -> Result<Broker> {
+pub async fn reach(connection: &Connection, cluster: Option<&str>) -> Result<Broker> {
     let names = connection.cluster(cluster).await?.names();
     let brokers = Brokers::of(connection, &names).await?;
     let mut failure =

@@ -32,6 +32,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     drill::whole(&brokers).await?;
     drill::interrupted(&brokers).await?;
     queue_commands(&brokers).await?;
+    kafka_commands(kubernetes).await?;
 
     remove_guarded(kubernetes).await?;
     let outcome = async {
@@ -69,6 +70,15 @@ async fn queue_commands(brokers: &Brokers) -> Result<()> {
     ensure!(pika::consume(&uri, QUEUE, 1).await? == 1, "the resumed queue has not delivered its one message");
     refused(kubernetes, &["pause-queue", CLUSTER, "--queue=absent"], "there is no queue 'absent'").await?;
     refused(kubernetes, &["close-connection", CLUSTER, "--connection=absent"], "there is no connection").await
+}
+
+async fn kafka_commands(kubernetes: &Kubernetes) -> Result<()> {
+    for command in ["topics", "groups"] {
+        let list = plugin::json(kubernetes, &[command, CLUSTER]).await?;
+        ensure!(list.is_array(), "{list}");
+    }
+    refused(kubernetes, &["topics", CLUSTER, "--vhost=absent"], "there is no vhost 'absent'").await?;
+    refused(kubernetes, &["groups", CLUSTER, "--group=absent"], "there is no group 'absent'").await
 }
 
 async fn console(kubernetes: &Kubernetes) -> Result<()> {
