@@ -16,6 +16,7 @@
 //! pauses and inspects a queue. `storable_password_hashes` checks what is stored of a password.
 //! `authorize_queue_access` looks up a queue and checks the user's permission. `message_flow_report` reports the paths
 //! from publishers to consumers, and `login_counts` a member's logins. `kafka_acls` lists and changes ACLs.
+//! `list_topics` lists Kafka topics.
 
 mod access_reports;
 mod authorize_queue_access;
@@ -27,6 +28,7 @@ mod import_dry_run;
 mod kafka_acls;
 mod last_known_member_stats;
 mod list_runtime_parameters;
+mod list_topics;
 mod login_counts;
 mod management_requests;
 mod match_imported_bindings;
@@ -58,8 +60,10 @@ pub use crate::api::{
     VhostTotals, Vhosts, ZoneFault,
 };
 pub use crate::api::{
-    CanaryNeeds, CanaryReadiness, DesiredTopic, StreamChange, StreamPage, StreamPageMessage, StreamStart,
+    CanaryNeeds, CanaryReadiness, DesiredTopic, PartitionStream, StreamChange, StreamPage, StreamPageMessage,
+    StreamStart, TopicLayout,
 };
+pub use crate::kafka::KAFKA_GROUP_PREFIX;
 pub use crate::stats::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
     ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,

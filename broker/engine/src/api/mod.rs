@@ -38,7 +38,7 @@ pub use stream_management_types::{StreamChange, StreamPage, StreamPageMessage};
 pub use management::{
     AccessReport, AclRecord, Caller, ClientsReport, DesiredTopic, ExchangeDetail, GlobalParametersReport,
     ImportedObject, ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy, NameSelector,
-    OwnQueue, PermissionRecord, QueueDetail, QueueName, VhostReport, VhostTotals, Vhosts,
+    OwnQueue, PartitionStream, PermissionRecord, QueueDetail, QueueName, TopicLayout, VhostReport, VhostTotals, Vhosts,
 };
 
 /// A user with a hashed password (PHC string).

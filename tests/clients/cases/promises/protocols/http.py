@@ -16,7 +16,8 @@ class Http(Client):
         member = brokers.Broker("member", [], [f"{HOST}:{login.ports['management']}"], Path())
         parts = [login.vhost if it == "V" else it for it in path.split("/")]
         status, content = member.ask(method, *parts, body=body or None, login=f"{login.user}:{login.password}")
-        if status in (400, 401):
+        # As over Kafka, a record that a storage quota rejects may be retried.
+        if status in (400, 401) or (status == 503 and "max-stored-bytes" in content["reason"]):
             raise RefusedError(content)
         assert status < 300, (status, content)
         return content
@@ -90,6 +91,29 @@ class Http(Client):
     @way("Configure", "MaxQueues")
     def kafka_topic(self) -> None:
         self.ask("PUT", "holdfast/topics/V/records", partitions=1)
+
+    @way("Write", "Quota", "Audit")
+    def produce(self) -> None:
+        self.ask("POST", "holdfast/topics/V/log/records", value="m")
+
+    @way("Read", "Audit")
+    def search_records(self) -> None:
+        self.ask("POST", "holdfast/topics/V/log/search")
+
+    @way("Configure", "Audit")
+    def configure_topic(self) -> None:
+        self.ask("POST", "holdfast/topics/V/log/config", **{"retention.ms": 60_000})
+
+    @way("Configure", "Audit")
+    def delete_topic(self) -> None:
+        self.ask("DELETE", "holdfast/topics/V/log")
+
+    @way("Read", "Audit")
+    def reset_offsets(self) -> None:
+        self.ask("POST", "holdfast/groups/V/group/reset-offsets", topic="log", to="latest")
+
+    def delete_group(self) -> None:
+        self.ask("DELETE", "holdfast/groups/V/group")
 
     @way("Configure")
     def trim(self) -> None:
