@@ -102,6 +102,7 @@ impl Login {
 
     /// For a client that is authenticated already, and only has to enter its virtual host.
     pub(super) fn skip_sasl(&mut self) {
+        self.user.login = KafkaLogin::Http;
         self.step = Step::InProgress(Awaited::Nothing);
     }
 
@@ -323,7 +324,7 @@ impl Login {
         self.user.identity = new;
         if self.user.vhost.is_empty() {
             if let Some(endpoint) = connections.endpoint_mut(context.conn) {
-                endpoint.uses_acls = true;
+                endpoint.uses_acls = self.user.login != KafkaLogin::Http;
             }
             logins.open_vhost(context.conn, &self.vhost, connections, context.cluster, context.cx);
             return Ok(());

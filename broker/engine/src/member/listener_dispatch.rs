@@ -41,6 +41,7 @@ pub(super) fn connected_in_process(member: &mut Member, conn: ConnId, client: In
 /// Its listener only selects the virtual host.
 fn in_process_kafka_client(vhost: &str) -> ListenerClient {
     let listener = Listener {
+        sasl: None,
         protocol: Protocol::Kafka,
         default_vhost: vhost.to_owned(),
         anonymous_user: None,

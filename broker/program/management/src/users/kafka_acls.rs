@@ -15,7 +15,7 @@ use serde_json::{Value as Json, json};
 
 use crate::request_guards::authentication::Administrator;
 use crate::responses::errors::Refusal;
-use crate::responses::pagination::{QueryParams, list, one};
+use crate::responses::pagination::{QueryParams, flag, list, one};
 use crate::{ApiResult, Management, Shared, done, parse, put};
 
 /// Marks the ACLs and users that Kafka's requests cannot change.
@@ -152,8 +152,13 @@ async fn replace(
     put(was_there)
 }
 
-async fn delete(State(management): Shared, _: Administrator, Path((vhost, user)): Path<(String, String)>) -> ApiResult {
-    if management.acls_in(&vhost, &user).await?.is_some() {
+async fn delete(
+    State(management): Shared,
+    _: Administrator,
+    Path((vhost, user)): Path<(String, String)>,
+    query: QueryParams,
+) -> ApiResult {
+    if management.acls_in(&vhost, &user).await?.is_some_and(|it| it.is_managed || !flag(&query, "if-managed")) {
         let (acls, is_managed) = (AclSet::default(), Some(false));
         management.change_kafka_access(KafkaAccessCommand::ReplaceAcls { vhost, user, acls, is_managed }).await?;
     }

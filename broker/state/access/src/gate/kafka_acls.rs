@@ -11,12 +11,14 @@ pub enum KafkaLogin {
     Authenticated,
     /// It has the listener's anonymous user, and so administers nothing, whatever tags that user has.
     Anonymous,
+    /// The management API sends the requests for an HTTP client, to whom ACLs grant nothing.
+    Http,
 }
 
 impl<'a> Gate<'a> {
     #[inline]
     pub fn over_kafka(self, login: KafkaLogin) -> Self {
-        Self { kafka: Some(login), ..self }
+        Self { kafka: Some(login).filter(|it| *it != KafkaLogin::Http), ..self }
     }
 
     pub(super) fn acls(&self) -> Option<&'a AclSet> {
