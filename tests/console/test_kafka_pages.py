@@ -220,7 +220,7 @@ class Actions(KafkaTest):
         api("topic-permissions/%2F/shop", method="PUT", exchange="amq.topic", write="^eu", read="")
         api("user-limits/shop/max-connections", method="PUT", value=17)
         acls = [{"resource_type": "group", "name": MARKUP, "pattern_type": "prefix", "operation": it} for it in ("Read", "Describe")]
-        self.page.route("**/users/shop/acls", lambda route: route.fulfill(json=[{"vhost": "/", "user": "shop", "managed_by_operator": True, "acls": acls}]))
+        api("holdfast/acls/%2F/shop", method="PUT", acls=acls, managed_by_operator=True)
         self.go("Users and virtual hosts")
         self.follow("shop")
         expect(self.card("Tags and limits")).to_contain_text("17")

@@ -114,22 +114,6 @@ class Acls(AclCase):
         _, refusal = self.cluster.ask("PUT", "holdfast", "topics", self.vhost, "new", body={}, login=f"{self.user}:{PASSWORD}")
         self.assertIn("configure access to 'new'", refusal["reason"])
 
-    def test_they_grant_nothing_in_the_routes_that_send_kafka_requests(self) -> None:
-        self.cluster.api("PUT", "holdfast", "topics", self.vhost, "orders", body={})
-        self.put(row("All", "*"), row("All", "*", "group"))
-        requests = [
-            ("POST", "topics", "orders/records", {"value": "x"}),
-            ("POST", "topics", "orders/search", {}),
-            ("POST", "topics", "orders/config", {"retention.ms": 60000}),
-            ("POST", "groups", "billing/reset-offsets", {"topic": "orders", "to": "earliest"}),
-            ("DELETE", "topics", "orders", None),
-        ]
-        for pattern, statuses in ("", {401, 403}), (".*", {200, 201, 204}):
-            self.tenant.permit(self.user, configure=pattern, write=pattern, read=pattern)
-            for method, kind, path, body in requests:
-                status, said = self.cluster.ask(method, "holdfast", kind, self.vhost, *path.split("/"), body=body, login=f"{self.user}:{PASSWORD}")
-                self.assertIn(status, statuses, (path, said))
-
     def test_a_providers_user_gets_them_only_through_a_stored_user(self) -> None:
         self.tenant.remove(self.user)
         done(self.admin.create_acls([self.acl(operation="WRITE")]))

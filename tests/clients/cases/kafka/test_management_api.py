@@ -249,5 +249,5 @@ class Permissions(Routes):
     def test_acls_grant_nothing_over_http(self) -> None:
         login = self.user(read="^other$")
         acls = [{"resource_type": kind, "name": self.name, "operation": "All"} for kind in ("topic", "group")]
-        self.assertIn(self.ask("PUT", "acls", acls=acls)[0], (201, 404))
+        self.assertEqual(self.ask("PUT", "acls", acls=acls)[0], 201)
         self.assert_reaches_no_data(login)

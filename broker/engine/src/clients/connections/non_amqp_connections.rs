@@ -93,7 +93,8 @@ impl RawConnections {
         let InProcessClient { mut identity, purpose } = client;
         identity.detach();
         let mut endpoint = Endpoint::new(Caller::InProcess(purpose), InProcessClient::SHOWN_AS.to_owned(), true, cx);
-        (endpoint.protocol, endpoint.identity) = (protocol, identity.into());
+        endpoint.set_protocol(protocol);
+        endpoint.identity = identity.into();
         endpoint.login_era = cluster.metadata().map(|meta| meta.access_era()).unwrap_or_default();
         self.all.insert(conn, RawConnection { conn, endpoint, stats: Default::default(), phase: Phase::LoggingIn });
         self.notify(conn, RawConnectionEvent::Authenticated(true));
