@@ -6328,7 +6328,7 @@ spec:
               appliedSpec:
                 description: |-
                   A digest of the last spec, without `paused`, that was completely in effect. If the current spec has another one,
-                  changes are not in effect yet.
+                  changes are not in effect yet. It is `none` during a rolling update.
                 nullable: true
                 type: string
               archive:
