@@ -193,7 +193,7 @@ pub async fn refresh_health(
     let facts = |number: &u32| (*number, MemberFacts { pod: pods.remove(number), ..MemberFacts::default() });
     let mut members = observed.members.keys().map(facts).collect();
     poll_through(ctx, mqc, client_certificate(ctx, mqc, observed, now)?, &mut members).await;
-    Ok(ObservedCluster { members, ..ObservedCluster::default() })
+    Ok(ObservedCluster { members, lost: observed.lost.clone(), ..ObservedCluster::default() })
 }
 
 async fn poll_through(

@@ -82,6 +82,8 @@ regressions! {
     a_revert_reaches_a_successor_that_runs_but_cannot_join:
         [REPAIRS, Settle, SIDECAR, INBOUND_ONLY, BreakDisk(0), StopZone(1), Settle];
     a_revert_reaches_a_member_that_is_cut_off_while_another_is_lost: [Settle, SIDECAR, Run(2), DeleteNode(0)];
+    a_revert_reaches_a_ready_member_that_is_cut_off_while_another_is_lost:
+        [Settle, SIDECAR, INBOUND_ONLY, Run(2), BreakDisk(2)];
     a_canary_does_not_hold_back_the_fix_of_a_cluster_that_never_formed: [
         Edit("rollout: {canary: {stableSeconds: 10}}"),
         Edit("pod: {metadata: {labels: {sidecar.istio.io/inject: 'true'}, annotations: {traffic.sidecar.istio.io/excludeInboundPorts: '5680,5690'}}}"),

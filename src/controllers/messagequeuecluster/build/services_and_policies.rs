@@ -129,10 +129,14 @@ pub fn disruption_budget(cluster: &ValidatedCluster, observed: &ObservedCluster,
     // The pod of a member that has left still counts, so the budget requires one more pod. Otherwise another pod could
     // be evicted in its place.
     let has_left = observed.leaving.remains.as_ref().is_some_and(|remains| remains.pod.is_some());
+    // Without a quorum, lost members cannot be replaced. They must not block the restart that brings it back.
+    let restores_quorum =
+        plan.allows_eviction && observed.quorum_member().is_none() && plan.removal.as_ref().is_some_and(|it| it.failed);
+    let spared = usize::from(plan.allows_eviction) + if restores_quorum { observed.lost.len() } else { 0 };
     // Of a standby, only the pod that reads is Ready, and no client needs it.
     let min = match plan.archives.standby {
         Some(_) => 0,
-        None => members + usize::from(has_left) - usize::from(plan.allows_eviction),
+        None => (members + usize::from(has_left)).saturating_sub(spared),
     };
     let fields = json!({ "spec": {
         "minAvailable": min,

@@ -116,6 +116,7 @@ pub fn template_failure(
     };
     let updated = cluster.members.iter().filter(|number| !plan.outdated.contains(number));
     let failure = updated
+        .filter(|number| !observed.lost.contains_key(number))
         .filter_map(|number| observed.members.get(number)?.pod.as_ref())
         .filter(|pod| !plan.outdated.is_empty() || is_new(pod))
         .find_map(|pod| pod.lasting_failure(now))?;
