@@ -21,7 +21,7 @@ async fn deleting_the_objects_deletes_their_broker_objects_unless_they_retain_th
         let left: Vec<String> = site.brokers.broker_objects().into_keys().collect();
         match policy {
             "delete" => {
-                assert_eq!((left, deletions), (vec!["users/holdfast-topology".into(), "vhosts/%2F".into()], 13))
+                assert_eq!((left, deletions), (vec!["users/holdfast-topology".into(), "vhosts/%2F".into()], 14))
             }
             _ => {
                 assert!(
