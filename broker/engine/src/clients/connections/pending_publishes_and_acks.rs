@@ -55,6 +55,10 @@ impl InFlight {
             self.slots.pop_front();
             self.base += 1;
         }
+        // A channel gives the memory of a burst back.
+        if self.slots.is_empty() {
+            self.slots.shrink_to(MANY);
+        }
     }
 
     /// Moves all open items out of the row. Each slot is visited only once, because the row is then empty.
