@@ -113,7 +113,8 @@ async fn a_slow_disk_delays_only_clients_that_read_from_it() {
     if lacks(&[Prerequisite::Strace, Prerequisite::Attaching, Prerequisite::Pika]) {
         return;
     }
-    let (_cluster, leader) = with_cold_messages(COUNT).await;
+    let (cluster, leader) = with_cold_messages(COUNT).await;
+    let term = cluster.term_of("orders").await;
     // A read that must not wait (`preadv2`) returns 0 bytes, as on Linux 5.10 if the data is not in memory. Each other
     // read (`pread64`) takes ten minutes, or until the injection ends.
     let slow = ["preadv2:retval=0", "pread64:delay_enter=600000000"];
@@ -126,7 +127,8 @@ async fn a_slow_disk_delays_only_clients_that_read_from_it() {
     for round in 0..5 {
         pika::publish(&address, &format!("others-{round}"), 20).await.unwrap();
     }
-    assert!(!consumer.is_finished(), "the disk has given nothing yet");
+    // After 5 s, another member takes the queue over, and serves the consumer.
+    assert!(!consumer.is_finished() || cluster.term_of("orders").await > term, "the disk has given nothing yet");
     drop(injection);
     assert_eq!(consumer.await.unwrap().unwrap(), COUNT, "in order, each once");
 }
