@@ -187,7 +187,7 @@ class Groups(Case):
     def test_lag_is_a_metric(self) -> None:
         def samples() -> list[str]:
             pages = (urllib.request.urlopen(f"http://{it['http']}/metrics/per-object", timeout=PATIENCE).read().decode() for it in self.cluster.members())
-            return [line.split()[-1] for page in pages for line in page.splitlines() if "lag_messages" in line and f"kafka:{self.name}" in line]
+            return [line.split()[-1] for page in pages for line in page.splitlines() if "lag_messages" in line and "_top_" not in line and f"kafka:{self.name}" in line]
 
         self.produce(numbered(10))
         self.consumer().commit(offsets=[TopicPartition(self.name, 0, 3)], asynchronous=False)
