@@ -77,8 +77,8 @@ pub struct ValidatedCluster {
     pub wanted_factor: i32,
     /// `spec.replication.factor`, if queues cannot have as many replicas with the members that the spec asks for.
     pub unreached_factor: Option<i32>,
-    /// Says which zone of `placement.drainZones` does not exist.
-    pub unknown_drained_zone: Option<String>,
+    /// Says which zone of `placement.drainZones` or `placement.zones` does not exist.
+    pub unknown_zone: Option<String>,
     /// How many replicas must have a message on disk before it is confirmed; 0 stands for a majority.
     pub min_in_sync_replicas: i32,
     pub storage_size: Quantity,
@@ -308,7 +308,8 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             names: mqc.names(),
             ca_name: ca_name(mqc),
             owner: mqc.owner(),
-            unknown_drained_zone: validate_zone_drain::unknown(mqc, &places, observed),
+            unknown_zone: validate_zone_drain::unknown(mqc, &places, observed)
+                .or_else(|| listed_zone_without_nodes(mqc, observed)),
             deferred: DeferredChanges::default(),
             places,
             archives,
@@ -360,6 +361,17 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         blockers.push(Blocker { reason: Reason::StorageClassMissing, message: problem.clone() });
     }
     Validation { cluster: cluster.map(ValidatedCluster::unless_rolled_back), blockers }
+}
+
+/// Warns that a replacement would find no node in any listed zone. The cluster still counts as ready, since an
+/// autoscaler may add one then.
+fn listed_zone_without_nodes(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<String> {
+    let (placement, with_nodes) = (&mqc.spec.placement, observed.zones.as_ref()?);
+    let zone = placement.zones.first().filter(|_| !placement.zones.iter().any(|it| with_nodes.contains(it)))?;
+    let key = &placement.topology_key;
+    Some(format!(
+        "placement.zones lists '{zone}', but no node is labelled {key}={zone}: a new member cannot start there"
+    ))
 }
 
 /// Reports a member that must run in a zone without nodes. The scheduler's message does not name that zone.

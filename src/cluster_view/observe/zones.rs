@@ -1,6 +1,6 @@
 //! Reads the availability zones of the Kubernetes nodes.
 //!
-//! They are read only while a member has yet to be placed, or while `placement.drainZones` may be mistaken.
+//! They are read only while a member has yet to be placed, or while `placement` may be mistaken.
 
 use std::collections::BTreeSet;
 
@@ -46,10 +46,13 @@ pub(super) async fn observe(
         |member: &MemberFacts| member.has_volume() && member.pod.as_ref().is_none_or(|pod| pod.unschedulable.is_none());
     let members = existing_and_desired_members::possible(mqc, observed);
     let have_places = members.iter().all(|number| observed.members.get(number).is_some_and(has_place));
-    if have_places && !validate_zone_drain::need_nodes(mqc, observed) {
+    let spec = &mqc.spec.placement;
+    let mut present =
+        members.iter().filter_map(|number| zone_assignment::present_zone(&mqc.names(), *number, observed));
+    let lists_only_others = !spec.zones.is_empty() && !present.any(|zone| spec.zones.iter().any(|it| it == zone));
+    if have_places && !lists_only_others && !validate_zone_drain::need_nodes(mqc, observed) {
         return None;
     }
-    let spec = &mqc.spec.placement;
     let chooses = members.iter().any(|number| zone_assignment::needs_a_zone(spec, &mqc.names(), *number, observed));
     let nodes = nodes::all(ctx).await?;
     let (mut with_nodes, mut in_service) = (BTreeSet::new(), BTreeSet::new());

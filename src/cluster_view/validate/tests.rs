@@ -155,7 +155,7 @@ fn zones_to_drain_must_exist_and_leave_another_one() {
         let former = serde_json::json!({ "members": [{ "name": "demo-0-0", "zone": "zone-0", "ready": true }] });
         mqc.status = Some(serde_json::from_value(former).expect("a status"));
         let found = validate(&mqc, &observed, &settings());
-        let unknown = found.cluster.as_ref().and_then(|cluster| cluster.unknown_drained_zone.clone());
+        let unknown = found.cluster.as_ref().and_then(|cluster| cluster.unknown_zone.clone());
         let said: Vec<String> = found.blockers.into_iter().map(|b| b.message).chain(unknown).collect();
         assert_eq!(said.len(), usize::from(!expected.is_empty()), "{what}: {said:?}");
         assert!(said.concat().contains(expected), "{what}: {said:?}");

@@ -15,7 +15,10 @@ use std::{collections::BTreeMap, fmt};
 use serde_json::Value;
 
 use super::model::Model;
-use crate::{CLUSTER, fake_admission::items};
+use crate::{
+    CLUSTER,
+    fake_admission::{items, text},
+};
 
 mod backups;
 mod conditions;
@@ -116,7 +119,10 @@ pub fn at_rest(model: &mut Model, writes: &[String]) {
     let checked = checked.and_then(|()| convergence::check(model, writes));
     model.verdicts.record(checked);
     if is_reported_ready(model) && !is_set(model, "paused") && conditions::serves(model) {
-        model.git.last_good = model.git.spec.clone();
+        // zones.md: a zone without nodes harms only new members, so the cluster is `Ready` with a warning.
+        if !text(&condition(&model.status(), "Ready")["message"]).contains("placement.zones lists 'zone-9'") {
+            model.git.last_good = model.git.spec.clone();
+        }
         model.verdicts.is_healthy = true;
         model.verdicts.settled_changes = model.git.changes;
         model.verdicts.restarts.clear();

@@ -84,6 +84,9 @@ regressions! {
     a_revert_reaches_a_member_that_is_cut_off_while_another_is_lost: [Settle, SIDECAR, Run(2), DeleteNode(0)];
     a_revert_reaches_a_ready_member_that_is_cut_off_while_another_is_lost:
         [Settle, SIDECAR, INBOUND_ONLY, Run(2), BreakDisk(2)];
+    a_revert_reaches_two_members_that_hear_the_others_but_are_not_heard: [Edit("members: 5"), SIDECAR, INBOUND_ONLY, Settle];
+    a_zone_without_nodes_is_named_before_a_repair_needs_it:
+        [Settle, Edit("placement: {zones: [zone-9]}"), Settle, BreakDisk(0), Settle];
     a_canary_does_not_hold_back_the_fix_of_a_cluster_that_never_formed: [
         Edit("rollout: {canary: {stableSeconds: 10}}"),
         Edit("pod: {metadata: {labels: {sidecar.istio.io/inject: 'true'}, annotations: {traffic.sidecar.istio.io/excludeInboundPorts: '5680,5690'}}}"),

@@ -154,8 +154,9 @@ pub fn plan_restart(
     let broken = next.broken && (next.is_new || !spoiled_others(&candidates, next));
     let (names, members) = (&cluster.names, &cluster.members);
     let is_known_bad = gate.failed.contains(&next.number) || cut_off.is_some();
-    let is_out =
-        next.failing && !serves(next.member) && (next.is_new || !failed_before(cluster, observed, &candidates, next));
+    let is_out = next.failing
+        && !serves(observed, next.member)
+        && (next.is_new || !failed_before(cluster, observed, &candidates, next));
     let failed = is_known_bad || is_out;
     let unfit = || match (is_known_bad, is_out) {
         (true, _) => others_unready(names, members, observed, next.number),
@@ -317,15 +318,24 @@ fn failed_before(
     let may_wait = |it: &RestartCandidate<'_>| never_served && it.member.health().is_some();
     let mut have_it = candidates.iter().filter(|it| it.number != member.number && !it.set_differs && !it.pod_differs);
     have_it.any(|it| {
-        !serves(it.member)
+        !serves(observed, it.member)
             && !it.is_given_up
             && !awaits_start(&cluster.names, observed, it.number)
             && (observed.quorum_member().is_some() || (is_later(it) && !may_wait(it)))
     })
 }
 
-fn serves(member: &MemberFacts) -> bool {
-    member.is_ready() && member.health().is_some_and(|health| health.quorum)
+fn serves(observed: &ObservedCluster, member: &MemberFacts) -> bool {
+    member.is_ready() && member.health().is_some_and(|health| is_in_quorum(observed, health))
+}
+
+/// A member that hears the leader reports a quorum, even if its own messages reach nobody.
+fn is_in_quorum(observed: &ObservedCluster, member: &Health) -> bool {
+    let hears = |other: &Health| other.members.iter().find(|known| known.name == member.name).map(|known| known.live);
+    let others = || observed.health().map(|(_, it)| it).filter(|it| it.name != member.name);
+    let leader = others().find(|it| it.quorum && it.metadata_leader.as_ref() == Some(&it.name));
+    let is_unheard = leader.and_then(hears) == Some(false) && others().all(|it| hears(it) != Some(true));
+    member.quorum && !is_unheard
 }
 
 /// Is it a new member that has no node yet? It has no replicas, so no repair waits for it.
@@ -339,7 +349,7 @@ fn is_cut_off(names: &Names, members: &[u32], observed: &ObservedCluster, member
     let (name, Some(facts)) = (names.pod(member), observed.members.get(&member)) else { return false };
     let is_heard = observed.health().any(|(_, it)| it.members.iter().any(|known| known.name == name && known.live));
     let is_out = match facts.health() {
-        Some(health) => !health.quorum,
+        Some(health) => !is_in_quorum(observed, health),
         None => !is_heard && facts.pod.as_ref().is_some_and(|pod| !pod.ready),
     };
     let responds = |number: u32| observed.members.get(&number).is_some_and(|it| it.health().is_some());

@@ -111,7 +111,7 @@ pub fn ready(p: &ConditionInputs<'_>) -> ConditionState {
             let count = p.cluster.map_or(0, |c| c.members.len());
             let fewer = p.cluster.and_then(|c| Some((c.wanted_factor, c.unreached_factor?)));
             let fewer = fewer.map_or_else(String::new, |(factor, asked)| fewer_replicas(factor, asked));
-            let unknown = p.cluster.and_then(|c| c.unknown_drained_zone.as_ref());
+            let unknown = p.cluster.and_then(|c| c.unknown_zone.as_ref());
             let unknown = unknown.map_or_else(String::new, |zone| format!("; {zone}"));
             let past = if p.archives.is_past_standby { "; it was promoted, so standby changes nothing" } else { "" };
             let message = format!("{count} of {} ready{fewer}{unknown}{past}", there_are(count, "member"));

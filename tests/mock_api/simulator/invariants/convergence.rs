@@ -38,6 +38,11 @@ pub fn check(model: &Model, writes: &[String]) -> Checked {
         return Ok(());
     }
     let says = || format!("{ready} {stalled}");
+    // Undoing a resize or a replacement can need a restart. If no member is harmed, that waits for its window too.
+    let is_unharmed = model.members().iter().all(|it| model.is_in_sync(it) && model.visible_harm(it).is_none());
+    if waits && is_unharmed && model.alarms().is_empty() {
+        return Ok(());
+    }
     require(*spec != model.git.last_good, 7, "the last good spec does not heal", says)?;
     let has_only_alarm = !model.alarms().is_empty() && spec_in_effect::unmet(model).is_none();
     if waits || has_only_alarm {
