@@ -1,6 +1,7 @@
 # What a change of each field of a MessageQueueCluster's spec does to its pods. `.*` stands for all fields of a section.
 # docs/reference.md shows these classes, and tests/operator/change_classes.rs checks them.
 live:
+- activemqCompatibility
 - archive.handOver
 - audit.level
 - controllerName
@@ -76,6 +77,8 @@ restart:
 - listeners.management.*
 - listeners.mqtt.*
 - listeners.mqtts.*
+- listeners.openwire.*
+- listeners.openwireTLS.*
 - listeners.proxyProtocol.*
 - listeners.stomp.*
 - listeners.stomps.*

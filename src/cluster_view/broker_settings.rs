@@ -25,6 +25,7 @@ const COMPRESSION_VARIABLE: &str = "HOLDFAST_PEER_COMPRESSION";
 pub const TOPICS_VARIABLE: &str = "HOLDFAST_KAFKA_TOPICS";
 const SLOW_MEMBERS_VARIABLE: &str = "HOLDFAST_AVOID_SLOW_MEMBERS";
 const COMPATIBILITY_VARIABLE: &str = "HOLDFAST_RABBITMQ_COMPATIBILITY";
+const ACTIVEMQ_VARIABLE: &str = "HOLDFAST_ACTIVEMQ_COMPATIBILITY";
 const PROXIES_VARIABLE: &str = "HOLDFAST_PROXY_PROTOCOL";
 /// The limits that a broker reads only at its start.
 const RESTART_LIMITS: [&str; 2] = ["journalSegmentMib", "workers"];
@@ -55,6 +56,8 @@ pub struct BrokerSettings {
     pub(super) kafka_topics: Option<KafkaTopicsSpec>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rabbitmq_compatibility: Option<RabbitmqCompatibility>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) imitates_activemq: bool,
 }
 
 impl BrokerSettings {
@@ -84,6 +87,7 @@ impl BrokerSettings {
             queue_limit: given.queues,
             log_level: spec.log_level,
             rabbitmq_compatibility: spec.rabbitmq_compatibility,
+            imitates_activemq: spec.activemq_compatibility == Some(true),
         }
     }
 
@@ -147,6 +151,7 @@ impl BrokerSettings {
             (SLOW_MEMBERS_VARIABLE, json!(self.lets_slow_members_lead.then_some(false))),
             (TOPICS_VARIABLE, json!(self.kafka_topics)),
             (COMPATIBILITY_VARIABLE, json!(self.rabbitmq_compatibility)),
+            (ACTIVEMQ_VARIABLE, json!(self.imitates_activemq.then_some(true))),
         ];
         all.into_iter().filter_map(|(name, value)| match value {
             Value::Null => None,
@@ -182,8 +187,10 @@ pub fn check(spec: &MessageQueueClusterSpec) -> Vec<Blocker> {
     let topics = spec.kafka_topics.and_then(|_| check_variable(spec, "kafkaTopics", TOPICS_VARIABLE));
     let compatibility =
         spec.rabbitmq_compatibility.and_then(|_| check_variable(spec, "rabbitmqCompatibility", COMPATIBILITY_VARIABLE));
+    let activemq =
+        spec.activemq_compatibility.and_then(|_| check_variable(spec, "activemqCompatibility", ACTIVEMQ_VARIABLE));
     limits
-        .chain([log_level, topics, compatibility, audit, compression, slow_members, check_proxies(spec)])
+        .chain([log_level, topics, compatibility, activemq, audit, compression, slow_members, check_proxies(spec)])
         .flatten()
         .map(invalid)
         .collect()

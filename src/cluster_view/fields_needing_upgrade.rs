@@ -45,6 +45,7 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
         (template.settings.audit.is_some(), "audit", "audit"),
         (template.settings.kafka_topics.is_some(), "kafkaTopics", "kafkaTopics"),
         (template.settings.rabbitmq_compatibility.is_some(), "rabbitmqCompatibility", "rabbitmqCompatibility"),
+        (template.settings.imitates_activemq, "activemqCompatibility", "activemqCompatibility"),
         (template.canary.is_some(), "rollout.canary", holdfast_admin::CANARY_FEATURE),
         (template.settings.proxies.is_some(), "listeners.proxyProtocol", "proxyProtocol"),
         (template.archive.is_some(), "archive", archive_settings::FEATURE),

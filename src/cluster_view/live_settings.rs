@@ -92,6 +92,7 @@ pub(super) fn with_live_fields(
     let mut spec = spec.clone();
     (spec.log_level, spec.audit, spec.kafka_topics) = (from.log_level, from.audit, from.kafka_topics);
     spec.rabbitmq_compatibility = from.rabbitmq_compatibility;
+    spec.activemq_compatibility = from.activemq_compatibility;
     spec.inherited_metadata = from.inherited_metadata.clone();
     spec.health.avoid_slow_members = from.health.avoid_slow_members;
     let compression = from.replication.as_ref().and_then(|it| it.compression);

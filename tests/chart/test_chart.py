@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.ci, pytest.mark.needs("helm")]
 HELM = CACHE / "bin/helm"
 Object = dict[str, Any]
 # A pod has these only if its spec asks for them.
-EXTRA = {9092, 9093, 61613, 61614, 15674, 15673, 1883, 8883, 15675, 15676}
+EXTRA = {9092, 9093, 61613, 61614, 15674, 15673, 1883, 8883, 15675, 15676, 61616, 61617}
 PORTS = {5671, 5672, 5680, 5690, 8080, 15671, 15672, 15692} | EXTRA
 CLIENTS, MANAGEMENT = {5671, 5672} | EXTRA, {15671, 15672}
 

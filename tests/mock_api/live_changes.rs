@@ -25,6 +25,7 @@ fn work(world: &World) {
                 "kafkaTopics",
                 "peerCompression",
                 "rabbitmqCompatibility",
+                "activemqCompatibility",
                 holdfast_admin::SLOW_MEMBERS_FEATURE,
             ]
             .map(String::from),
@@ -142,6 +143,23 @@ async fn live_fields_are_set_and_removed_without_a_restart_a_window_or_the_canar
         run(&world, 2).await;
         assert!(world.api.take_writes().iter().all(|write| write.ends_with("/status")));
     }
+}
+
+#[tokio::test]
+async fn the_conventions_of_activemq_need_no_restart_but_a_broker_that_has_them() {
+    const POINTER: &str = "/environment/HOLDFAST_ACTIVEMQ_COMPATIBILITY";
+    let world = ready(json!({})).await;
+    let before = uids(&world);
+    for (value, told) in [(false, None), (true, Some(json!("true"))), (false, Some(Value::Null))] {
+        world.set_spec("activemqCompatibility", json!(value));
+        run(&world, 4).await;
+        assert_eq!(settings(&world, "demo-2-0").pointer(POINTER), told.as_ref());
+        assert_eq!((reason(&world).as_str(), restarted(&world, &before)), (READY, 0));
+    }
+
+    let old = World::new(json!({ "activemqCompatibility": true }));
+    old.run(6).await;
+    assert!(old.message(ConditionType::Stalled).starts_with("activemqCompatibility has no effect"));
 }
 
 #[tokio::test]

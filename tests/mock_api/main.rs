@@ -35,6 +35,7 @@ mod live_changes;
 mod maintenance;
 mod name_conflicts;
 mod openshift;
+mod openwire;
 mod operator_crash;
 mod peer_settings;
 mod placement;

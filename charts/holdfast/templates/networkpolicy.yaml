@@ -79,7 +79,7 @@ spec:
         matchLabels: {{- include "holdfast.selector" $ | nindent 10 }}
     ports:
     - {port: 5690, protocol: TCP}
-  {{- range $name, $ports := dict "clients" (list 5672 5671 9092 9093 61613 61614 15674 15673 1883 8883 15675 15676) "management" (list 15672 15671) "metrics" (list 15692) }}
+  {{- range $name, $ports := dict "clients" (list 5672 5671 9092 9093 61613 61614 15674 15673 1883 8883 15675 15676 61616 61617) "management" (list 15672 15671) "metrics" (list 15692) }}
   {{- with include "holdfast.admits" (dict "values" $values "name" $name "ports" $ports) }}
   {{- trim . | nindent 2 }}
   {{- end }}

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 const REDACTED: &str = "REDACTED";
 /// Variables that the operator and the chart set, and that hold no secret.
-const HARMLESS_VARIABLES: [&str; 15] = [
+const HARMLESS_VARIABLES: [&str; 16] = [
     "RUST_LOG",
     "HOLDFAST_LOG_FORMAT",
     "HOLDFAST_MANAGEMENT",
@@ -17,6 +17,7 @@ const HARMLESS_VARIABLES: [&str; 15] = [
     "HOLDFAST_PEER_COMPRESSION",
     "HOLDFAST_AVOID_SLOW_MEMBERS",
     "HOLDFAST_RABBITMQ_COMPATIBILITY",
+    "HOLDFAST_ACTIVEMQ_COMPATIBILITY",
     "LEASE_NAME",
     "BROKER_IMAGE",
     "CONTROLLER_NAME",

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{ExternalTrafficPolicy, ServiceType, TrafficDistribution, custom_schemas};
 
 /// What a Service can have a port for.
-pub const LISTENER_KEYS: [&str; 14] = [
+pub const LISTENER_KEYS: [&str; 16] = [
     "amqp",
     "amqps",
     "kafka",
@@ -23,6 +23,8 @@ pub const LISTENER_KEYS: [&str; 14] = [
     "mqtts",
     "webMqtt",
     "webMqttTLS",
+    "openwire",
+    "openwireTLS",
     "management",
     "managementTLS",
 ];

@@ -49,7 +49,7 @@ pub struct ExtraListener {
 }
 
 /// The values of [`ExtraListener::secret_key`].
-pub const LISTENER_SECRET_KEYS: [&str; 10] = [
+pub const LISTENER_SECRET_KEYS: [&str; 12] = [
     BOOTSTRAP_SERVERS,
     BOOTSTRAP_SERVERS_TLS,
     "stompAddress",
@@ -60,6 +60,8 @@ pub const LISTENER_SECRET_KEYS: [&str; 10] = [
     "mqttsAddress",
     "webMqttAddress",
     "webMqttTLSAddress",
+    "openwireAddress",
+    "openwireTLSAddress",
 ];
 /// It names the listener with TLS if that is the only one.
 pub const BOOTSTRAP_SERVERS: &str = "bootstrapServers";
@@ -109,6 +111,15 @@ impl ListenersSpec {
                 node_ports.web_mqtt_tls,
                 Some("webMqttTLSAddress"),
                 json!(self.web_mqtt_tls),
+            ),
+            row("openwire", "openwire", 61616, node_ports.openwire, Some("openwireAddress"), json!(self.openwire)),
+            row(
+                "openwireTLS",
+                "openwire-tls",
+                61617,
+                node_ports.openwire_tls,
+                Some("openwireTLSAddress"),
+                json!(self.openwire_tls),
             ),
         ];
         rows.into_iter().flatten().collect()

@@ -1,4 +1,4 @@
-//! The types in a cluster's spec that configure the STOMP and MQTT listeners and the PROXY protocol.
+//! The types in a cluster's spec that configure the STOMP, MQTT and OpenWire listeners and the PROXY protocol.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -23,6 +23,23 @@ pub struct StompListenerSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 300)))]
     pub allowed_origins: Vec<String>,
+}
+
+/// A listener for ActiveMQ's clients.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct OpenWireListenerSpec {
+    /// Whether the listener is open.
+    #[serde(default)]
+    pub enabled: bool,
+    /// The virtual host of clients that name none. Default: `/`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 255))]
+    pub default_vhost: Option<String>,
+    /// Clients without credentials get this user's permissions. Default: they are rejected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 255))]
+    pub anonymous_user: Option<String>,
 }
 
 /// A listener for MQTT clients.

@@ -133,6 +133,11 @@ pub struct MessageQueueClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rabbitmq_compatibility: Option<super::RabbitmqCompatibility>,
 
+    /// If true, new AMQP 1.0 and STOMP connections follow ActiveMQ's conventions, such as `ActiveMQ.DLQ`, virtual topics
+    /// and unique client ids. OpenWire always does. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activemq_compatibility: Option<bool>,
+
     /// Defaults for new Kafka topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_topics: Option<super::KafkaTopicsSpec>,
@@ -423,7 +428,7 @@ pub struct ResourcesSpec {
 #[x_kube(
     validation = Rule::new("self.amqp.enabled || self.amqps.enabled")
         .message("no client could connect: leave at least one of listeners.amqp and listeners.amqps enabled"),
-    validation = Rule::new("!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))")
+    validation = Rule::new("!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.service.nodePorts.openwire) || (has(self.openwire) && self.openwire.enabled)) && (!has(self.service.nodePorts.openwireTLS) || (has(self.openwireTLS) && self.openwireTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))")
         .message("service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port"),
     validation = super::additional_services::only_enabled_listeners()
 )]
@@ -464,6 +469,12 @@ pub struct ListenersSpec {
     /// MQTT over WebSocket and TLS, port 15676. Default: off.
     #[serde(default, rename = "webMqttTLS", skip_serializing_if = "Option::is_none")]
     pub web_mqtt_tls: Option<super::MqttListenerSpec>,
+    /// ActiveMQ's protocol OpenWire without TLS, port 61616. Default: off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub openwire: Option<super::OpenWireListenerSpec>,
+    /// OpenWire over TLS, port 61617. Default: off.
+    #[serde(default, rename = "openwireTLS", skip_serializing_if = "Option::is_none")]
+    pub openwire_tls: Option<super::OpenWireListenerSpec>,
     /// The PROXY protocol, on all listeners except those of the management API. Default: off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy_protocol: Option<super::ProxyProtocolSpec>,

@@ -13,7 +13,7 @@ use super::custom_schemas;
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new("self.type != 'ClusterIP' || !has(self.nodePorts) || !(has(self.nodePorts.amqp) || has(self.nodePorts.amqps) || has(self.nodePorts.kafka) || has(self.nodePorts.kafkaTLS) || has(self.nodePorts.stomp) || has(self.nodePorts.stomps) || has(self.nodePorts.webStomp) || has(self.nodePorts.webStompTLS) || has(self.nodePorts.mqtt) || has(self.nodePorts.mqtts) || has(self.nodePorts.webMqtt) || has(self.nodePorts.webMqttTLS) || has(self.nodePorts.management) || has(self.nodePorts.managementTLS))")
+    validation = Rule::new("self.type != 'ClusterIP' || !has(self.nodePorts) || !(has(self.nodePorts.amqp) || has(self.nodePorts.amqps) || has(self.nodePorts.kafka) || has(self.nodePorts.kafkaTLS) || has(self.nodePorts.stomp) || has(self.nodePorts.stomps) || has(self.nodePorts.webStomp) || has(self.nodePorts.webStompTLS) || has(self.nodePorts.mqtt) || has(self.nodePorts.mqtts) || has(self.nodePorts.webMqtt) || has(self.nodePorts.webMqttTLS) || has(self.nodePorts.openwire) || has(self.nodePorts.openwireTLS) || has(self.nodePorts.management) || has(self.nodePorts.managementTLS))")
         .message("a ClusterIP has no node ports: set type to NodePort or LoadBalancer, or remove nodePorts"),
     validation = Rule::new("self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)")
         .message("a ClusterIP has no external traffic: set type to NodePort or LoadBalancer, or remove externalTrafficPolicy"),
@@ -126,6 +126,14 @@ pub struct NodePorts {
     #[serde(default, rename = "webMqttTLS", skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub web_mqtt_tls: Option<i32>,
+    /// For port 61616.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub openwire: Option<i32>,
+    /// For port 61617.
+    #[serde(default, rename = "openwireTLS", skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub openwire_tls: Option<i32>,
     /// For port 15672.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]

@@ -17,7 +17,7 @@ use crate::fake_admission::text;
 
 const FEATURES: &str = "canary avoidSlowMembers certificateLogin queueLimit quotas audit authentication clientIdMustMatch \
     archive storeAddressing cloudStores shovels kafkaTopics proxyProtocol peerCompression offsetGap \
-    rabbitmqCompatibility maxCleanSessionBytes maxOfflineMessages maxOfflineBytes keepOfflineQos0";
+    rabbitmqCompatibility activemqCompatibility maxCleanSessionBytes maxOfflineMessages maxOfflineBytes keepOfflineQos0";
 
 type Response<T> = Result<T, AdminError>;
 
