@@ -390,7 +390,9 @@ impl ObservedCluster {
     pub fn unseen(&self) -> Vec<&MemberFacts> {
         let is_ready = |member: &&MemberFacts| member.pod.as_ref().is_some_and(|pod| pod.ready && !pod.going);
         let unseen: Vec<_> = self.members.values().filter(is_ready).filter(|it| it.health().is_none()).collect();
-        let may_serve = self.health().next().is_none() || unseen.len() * 2 > self.members.len();
+        // A blank member has no vote, and knows nothing of the cluster.
+        let blank = self.health().filter(|(_, health)| health.cluster_id.is_none()).count();
+        let may_serve = self.health().count() == blank || unseen.len() * 2 > self.members.len() - blank;
         if may_serve && self.quorum_member().is_none() { unseen } else { Vec::new() }
     }
 

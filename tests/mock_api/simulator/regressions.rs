@@ -67,6 +67,8 @@ regressions! {
         [CERTIFICATE, Run(3), UPGRADE, BreakSecret(SecretFault::Deleted), Settle];
     a_cordon_holds_back_no_requested_replacement: [Settle, Cordon(0), Replace(1), Settle];
     an_expired_certificate_is_reported: [CERTIFICATE, BreakSecret(SecretFault::Expired), Settle];
+    new_members_say_nothing_of_the_quorum_of_one_that_cannot_be_reached:
+        [Edit("members: 1"), Settle, SIDECAR, Settle, Edit("members: 3"), Settle];
     an_operator_that_is_blocked_reports_no_lost_quorum: [Settle, BlockOperator, Settle];
 
     // Invariants 6 and 7.
