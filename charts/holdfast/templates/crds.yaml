@@ -73,6 +73,9 @@ spec:
         properties:
           spec:
             properties:
+              activemqCompatibility:
+                nullable: true
+                type: boolean
               archive:
                 nullable: true
                 properties:
@@ -965,10 +968,12 @@ spec:
                             - mqtts
                             - webMqtt
                             - webMqttTLS
+                            - openwire
+                            - openwireTLS
                             - management
                             - managementTLS
                             type: string
-                          maxItems: 14
+                          maxItems: 16
                           minItems: 1
                           type: array
                         loadBalancerClass:
@@ -996,7 +1001,7 @@ spec:
                             maximum: 65535.0
                             minimum: 1.0
                             type: integer
-                          maxProperties: 14
+                          maxProperties: 16
                           type: object
                         trafficDistribution:
                           enum:
@@ -1286,6 +1291,40 @@ spec:
                         nullable: true
                         type: integer
                     type: object
+                  openwire:
+                    nullable: true
+                    properties:
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                    type: object
+                  openwireTLS:
+                    nullable: true
+                    properties:
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                    type: object
                   proxyProtocol:
                     nullable: true
                     properties:
@@ -1390,6 +1429,18 @@ spec:
                             minimum: 1.0
                             nullable: true
                             type: integer
+                          openwire:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          openwireTLS:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
                           stomp:
                             format: int32
                             maximum: 65535.0
@@ -1451,8 +1502,8 @@ spec:
                         has(self.nodePorts.kafkaTLS) || has(self.nodePorts.stomp) || has(self.nodePorts.stomps) ||
                         has(self.nodePorts.webStomp) || has(self.nodePorts.webStompTLS) || has(self.nodePorts.mqtt)
                         || has(self.nodePorts.mqtts) || has(self.nodePorts.webMqtt) ||
-                        has(self.nodePorts.webMqttTLS) || has(self.nodePorts.management) ||
-                        has(self.nodePorts.managementTLS))
+                        has(self.nodePorts.webMqttTLS) || has(self.nodePorts.openwire) || has(self.nodePorts.openwireTLS)
+                        || has(self.nodePorts.management) || has(self.nodePorts.managementTLS))
                     - message: "a ClusterIP has no external traffic: set type to NodePort or LoadBalancer, or remove externalTrafficPolicy"
                       rule: self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)
                     - message: "only a load balancer has source ranges: set type to LoadBalancer, or remove loadBalancerSourceRanges"
@@ -1680,9 +1731,9 @@ spec:
                 - message: "no client could connect: leave at least one of listeners.amqp and listeners.amqps enabled"
                   rule: self.amqp.enabled || self.amqps.enabled
                 - message: "service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port"
-                  rule: "!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))"
+                  rule: "!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.service.nodePorts.openwire) || (has(self.openwire) && self.openwire.enabled)) && (!has(self.service.nodePorts.openwireTLS) || (has(self.openwireTLS) && self.openwireTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))"
                 - message: "additionalServices names a listener that is not enabled: enable it, or remove it from the Service"
-                  rule: "!has(self.additionalServices) || self.additionalServices.all(it, it.listeners.all(key, key == 'amqp' && has(self.amqp) && self.amqp.enabled || key == 'amqps' && has(self.amqps) && self.amqps.enabled || key == 'kafka' && has(self.kafka) && self.kafka.enabled || key == 'kafkaTLS' && has(self.kafkaTLS) && self.kafkaTLS.enabled || key == 'stomp' && has(self.stomp) && self.stomp.enabled || key == 'stomps' && has(self.stomps) && self.stomps.enabled || key == 'webStomp' && has(self.webStomp) && self.webStomp.enabled || key == 'webStompTLS' && has(self.webStompTLS) && self.webStompTLS.enabled || key == 'mqtt' && has(self.mqtt) && self.mqtt.enabled || key == 'mqtts' && has(self.mqtts) && self.mqtts.enabled || key == 'webMqtt' && has(self.webMqtt) && self.webMqtt.enabled || key == 'webMqttTLS' && has(self.webMqttTLS) && self.webMqttTLS.enabled || key == 'management' && (!has(self.management) || self.management.enabled) || key == 'managementTLS' && (!has(self.management) || self.management.enabled)))"
+                  rule: "!has(self.additionalServices) || self.additionalServices.all(it, it.listeners.all(key, key == 'amqp' && has(self.amqp) && self.amqp.enabled || key == 'amqps' && has(self.amqps) && self.amqps.enabled || key == 'kafka' && has(self.kafka) && self.kafka.enabled || key == 'kafkaTLS' && has(self.kafkaTLS) && self.kafkaTLS.enabled || key == 'stomp' && has(self.stomp) && self.stomp.enabled || key == 'stomps' && has(self.stomps) && self.stomps.enabled || key == 'webStomp' && has(self.webStomp) && self.webStomp.enabled || key == 'webStompTLS' && has(self.webStompTLS) && self.webStompTLS.enabled || key == 'mqtt' && has(self.mqtt) && self.mqtt.enabled || key == 'mqtts' && has(self.mqtts) && self.mqtts.enabled || key == 'webMqtt' && has(self.webMqtt) && self.webMqtt.enabled || key == 'webMqttTLS' && has(self.webMqttTLS) && self.webMqttTLS.enabled || key == 'openwire' && has(self.openwire) && self.openwire.enabled || key == 'openwireTLS' && has(self.openwireTLS) && self.openwireTLS.enabled || key == 'management' && (!has(self.management) || self.management.enabled) || key == 'managementTLS' && (!has(self.management) || self.management.enabled)))"
               logLevel:
                 enum:
                 - error
@@ -2890,6 +2941,12 @@ spec:
           spec:
             description: "A replicated message broker for AMQP, Kafka, MQTT and STOMP: members spread over zones, each on a volume of its own."
             properties:
+              activemqCompatibility:
+                description: |-
+                  If true, new AMQP 1.0 and STOMP connections follow ActiveMQ's conventions, such as `ActiveMQ.DLQ`, virtual topics
+                  and unique client ids. OpenWire always does. Default: false.
+                nullable: true
+                type: boolean
               archive:
                 description: |-
                   An archive in object storage or on a shared volume, for backups, point-in-time recovery (PITR) and standbys. A
@@ -4355,10 +4412,12 @@ spec:
                             - mqtts
                             - webMqtt
                             - webMqttTLS
+                            - openwire
+                            - openwireTLS
                             - management
                             - managementTLS
                             type: string
-                          maxItems: 14
+                          maxItems: 16
                           minItems: 1
                           type: array
                         loadBalancerClass:
@@ -4394,7 +4453,7 @@ spec:
                             minimum: 1.0
                             type: integer
                           description: By listener, as in `service`.
-                          maxProperties: 14
+                          maxProperties: 16
                           type: object
                         trafficDistribution:
                           description: As in `service`.
@@ -4783,6 +4842,48 @@ spec:
                         nullable: true
                         type: integer
                     type: object
+                  openwire:
+                    description: "ActiveMQ's protocol OpenWire without TLS, port 61616. Default: off."
+                    nullable: true
+                    properties:
+                      anonymousUser:
+                        description: "Clients without credentials get this user's permissions. Default: they are rejected."
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        description: "The virtual host of clients that name none. Default: `/`."
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        description: Whether the listener is open.
+                        type: boolean
+                    type: object
+                  openwireTLS:
+                    description: "OpenWire over TLS, port 61617. Default: off."
+                    nullable: true
+                    properties:
+                      anonymousUser:
+                        description: "Clients without credentials get this user's permissions. Default: they are rejected."
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        description: "The virtual host of clients that name none. Default: `/`."
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        description: Whether the listener is open.
+                        type: boolean
+                    type: object
                   proxyProtocol:
                     description: "The PROXY protocol, on all listeners except those of the management API. Default: off."
                     nullable: true
@@ -4943,6 +5044,20 @@ spec:
                             minimum: 1.0
                             nullable: true
                             type: integer
+                          openwire:
+                            description: For port 61616.
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          openwireTLS:
+                            description: For port 61617.
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
                           stomp:
                             description: For port 61613.
                             format: int32
@@ -5014,8 +5129,8 @@ spec:
                         has(self.nodePorts.kafkaTLS) || has(self.nodePorts.stomp) || has(self.nodePorts.stomps) ||
                         has(self.nodePorts.webStomp) || has(self.nodePorts.webStompTLS) || has(self.nodePorts.mqtt)
                         || has(self.nodePorts.mqtts) || has(self.nodePorts.webMqtt) ||
-                        has(self.nodePorts.webMqttTLS) || has(self.nodePorts.management) ||
-                        has(self.nodePorts.managementTLS))
+                        has(self.nodePorts.webMqttTLS) || has(self.nodePorts.openwire) || has(self.nodePorts.openwireTLS)
+                        || has(self.nodePorts.management) || has(self.nodePorts.managementTLS))
                     - message: "a ClusterIP has no external traffic: set type to NodePort or LoadBalancer, or remove externalTrafficPolicy"
                       rule: self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)
                     - message: "only a load balancer has source ranges: set type to LoadBalancer, or remove loadBalancerSourceRanges"
@@ -5288,9 +5403,9 @@ spec:
                 - message: "no client could connect: leave at least one of listeners.amqp and listeners.amqps enabled"
                   rule: self.amqp.enabled || self.amqps.enabled
                 - message: "service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port"
-                  rule: "!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))"
+                  rule: "!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.service.nodePorts.openwire) || (has(self.openwire) && self.openwire.enabled)) && (!has(self.service.nodePorts.openwireTLS) || (has(self.openwireTLS) && self.openwireTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))"
                 - message: "additionalServices names a listener that is not enabled: enable it, or remove it from the Service"
-                  rule: "!has(self.additionalServices) || self.additionalServices.all(it, it.listeners.all(key, key == 'amqp' && has(self.amqp) && self.amqp.enabled || key == 'amqps' && has(self.amqps) && self.amqps.enabled || key == 'kafka' && has(self.kafka) && self.kafka.enabled || key == 'kafkaTLS' && has(self.kafkaTLS) && self.kafkaTLS.enabled || key == 'stomp' && has(self.stomp) && self.stomp.enabled || key == 'stomps' && has(self.stomps) && self.stomps.enabled || key == 'webStomp' && has(self.webStomp) && self.webStomp.enabled || key == 'webStompTLS' && has(self.webStompTLS) && self.webStompTLS.enabled || key == 'mqtt' && has(self.mqtt) && self.mqtt.enabled || key == 'mqtts' && has(self.mqtts) && self.mqtts.enabled || key == 'webMqtt' && has(self.webMqtt) && self.webMqtt.enabled || key == 'webMqttTLS' && has(self.webMqttTLS) && self.webMqttTLS.enabled || key == 'management' && (!has(self.management) || self.management.enabled) || key == 'managementTLS' && (!has(self.management) || self.management.enabled)))"
+                  rule: "!has(self.additionalServices) || self.additionalServices.all(it, it.listeners.all(key, key == 'amqp' && has(self.amqp) && self.amqp.enabled || key == 'amqps' && has(self.amqps) && self.amqps.enabled || key == 'kafka' && has(self.kafka) && self.kafka.enabled || key == 'kafkaTLS' && has(self.kafkaTLS) && self.kafkaTLS.enabled || key == 'stomp' && has(self.stomp) && self.stomp.enabled || key == 'stomps' && has(self.stomps) && self.stomps.enabled || key == 'webStomp' && has(self.webStomp) && self.webStomp.enabled || key == 'webStompTLS' && has(self.webStompTLS) && self.webStompTLS.enabled || key == 'mqtt' && has(self.mqtt) && self.mqtt.enabled || key == 'mqtts' && has(self.mqtts) && self.mqtts.enabled || key == 'webMqtt' && has(self.webMqtt) && self.webMqtt.enabled || key == 'webMqttTLS' && has(self.webMqttTLS) && self.webMqttTLS.enabled || key == 'openwire' && has(self.openwire) && self.openwire.enabled || key == 'openwireTLS' && has(self.openwireTLS) && self.openwireTLS.enabled || key == 'management' && (!has(self.management) || self.management.enabled) || key == 'managementTLS' && (!has(self.management) || self.management.enabled)))"
                 - message: "'clientIdMustMatch: Certificate' needs certificateLogin"
                   optionalOldSelf: true
                   rule: >-
