@@ -69,6 +69,13 @@ regressions! {
     an_expired_certificate_is_reported: [CERTIFICATE, BreakSecret(SecretFault::Expired), Settle];
     new_members_say_nothing_of_the_quorum_of_one_that_cannot_be_reached:
         [Edit("members: 1"), Settle, SIDECAR, Settle, Edit("members: 3"), Settle];
+    another_problem_does_not_hide_an_unusable_certificate: [
+        CERTIFICATE,
+        Settle,
+        Edit("pod: {spec: {volumes: [{name: extra, secret: {secretName: absent}}]}}"),
+        BreakSecret(SecretFault::UnsupportedKey),
+        Settle,
+    ];
     an_operator_that_is_blocked_reports_no_lost_quorum: [Settle, BlockOperator, Settle];
 
     // Invariants 6 and 7.

@@ -525,7 +525,12 @@ fn without_tls(p: &ConditionInputs<'_>) -> Option<ConditionState> {
 /// Does something need attention, even if the cluster serves?
 pub fn degraded(p: &ConditionInputs<'_>) -> ConditionState {
     match attention(p).or_else(|| definitions_refused(p)) {
-        Some((reason, message)) => ConditionState::new(ConditionStatus::True, reason, message),
+        Some((reason, message)) => {
+            // A certificate goes bad without a change of the spec, so no other problem may hide it.
+            let certificate = p.observed.client_tls.blocker().filter(|it| !message.contains(&it.message));
+            let also = certificate.map_or_else(String::new, |it| format!(". Also, {}", it.message));
+            ConditionState::new(ConditionStatus::True, reason, message + &also)
+        }
         None => ConditionState::new(ConditionStatus::False, Reason::Healthy, "nothing needs attention"),
     }
 }
