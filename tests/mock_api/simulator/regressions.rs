@@ -76,6 +76,7 @@ regressions! {
         BreakSecret(SecretFault::UnsupportedKey),
         Settle,
     ];
+    availability_is_unknown_if_the_operator_is_cut_off_right_after_the_bootstrap: [Run(3), BlockOperator, Settle];
     an_operator_that_is_blocked_reports_no_lost_quorum: [Settle, BlockOperator, Settle];
 
     // Invariants 6 and 7.

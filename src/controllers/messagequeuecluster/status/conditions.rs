@@ -482,7 +482,9 @@ fn serving(p: &ConditionInputs<'_>) -> ConditionState {
     let serving = p.observed.members.values().filter(|m| m.pod.as_ref().is_some_and(|pod| pod.ready && pod.serving));
     let serving = serving.count();
     let pods = p.observed.members.values().filter(|m| m.pod.is_some()).count();
-    if let Some((reason, message)) = state_unknown(p.observed).filter(|_| p.was_bootstrapped) {
+    // The bootstrap may have succeeded just before the operator was cut off.
+    let may_have_formed = p.was_bootstrapped || never_reached(p.observed).is_some();
+    if let Some((reason, message)) = state_unknown(p.observed).filter(|_| may_have_formed) {
         return ConditionState::new(ConditionStatus::Unknown, reason, message);
     }
     match (p.observed.quorum_member(), p.observed.health().count()) {
