@@ -57,6 +57,34 @@ async fn a_missing_secret_is_found_before_the_roll_begins() {
     }
 }
 
+fn variable_from_connection_secret(key: &str) -> Value {
+    broker("env", json!({ "name": "A", "valueFrom": { "secretKeyRef": { "name": "demo-default-user", "key": key } } }))
+}
+
+#[tokio::test]
+async fn no_pod_is_stopped_for_a_missing_claim_or_a_wrong_key_of_the_operators_secret() {
+    let claim = volume(json!({ "name": "v", "persistentVolumeClaim": { "claimName": "nope" } }));
+    for (pod, expected) in [
+        (claim, "PersistentVolumeClaim nope (pod) does not exist"),
+        (variable_from_connection_secret("typo"), "Secret demo-default-user (pod) has no key typo"),
+    ] {
+        let world = running(json!({})).await;
+        world.set_spec("pod", pod);
+        world.run(2).await;
+        let said = world.message(ConditionType::Stalled);
+        assert!(said.starts_with(expected) && evictions(&world) == 0, "{said}");
+    }
+}
+
+#[tokio::test]
+async fn a_pod_may_use_a_key_that_the_same_change_adds() {
+    let world = running(json!({ "listeners": { "management": { "enabled": false } } })).await;
+    world.set_spec("listeners", json!({ "management": { "enabled": true } }));
+    world.set_spec("pod", variable_from_connection_secret("managementUri"));
+    world.settle().await;
+    assert_eq!(evictions(&world), 3);
+}
+
 #[tokio::test]
 async fn objects_that_a_pod_can_start_without_hold_up_nothing() {
     let mut synced = broker("envFrom", json!({ "secretRef": { "name": "mine" } }));

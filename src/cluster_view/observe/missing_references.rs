@@ -1,9 +1,9 @@
-//! Finds Secrets and ConfigMaps that the cluster's spec references for its pods but that do not exist. A pod does not
-//! start without them.
+//! Finds Secrets, ConfigMaps and claims that the cluster's spec references for its pods but that do not exist. A pod
+//! does not start without them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret};
 use kube::Api;
 use serde_json::Value;
 
@@ -25,6 +25,7 @@ type Entries = BTreeMap<String, Vec<u8>>;
 pub(super) enum Kind {
     Secret,
     ConfigMap,
+    PersistentVolumeClaim,
 }
 
 /// An object that must exist, with these keys.
@@ -45,18 +46,19 @@ pub(super) async fn missing(ctx: &Context, mqc: &MessageQueueCluster) -> Result<
     let names = mqc.names();
     // The operator writes these before any pod.
     let own = [mqc.connection_secret(), names.tls_secret(), names.ca_secret()];
-    let is_own = |it: &Reference<'_>| it.kind == Kind::Secret && own.iter().any(|name| name == it.name);
+    let new_keys = Vec::from_iter(mqc.spec.listeners.extra().into_iter().filter_map(|it| it.secret_key));
     let (mut found, mut missing) = (BTreeMap::new(), BTreeSet::new());
-    let mut needed = references(&mqc.spec);
-    needed.retain(|it| !is_own(it));
-    for Reference { field, kind, name, keys } in needed {
+    for Reference { field, kind, name, keys } in references(&mqc.spec) {
+        let is_own = kind == Kind::Secret && own.iter().any(|own| own == name);
         let present: Option<Entries> = match found.remove(&(kind, name)) {
             Some(present) => present,
             None => read_entries(ctx, &names.namespace, kind, name).await?,
         };
         let lack = match &present {
+            None if is_own => None,
             None => Some("does not exist".to_owned()),
             Some(entries) => keys.iter().find_map(|key| match entries.get(*key) {
+                None if is_own && new_keys.contains(key) => None,
                 None => Some(format!("has no key {key}")),
                 Some(value) if field != POD_FIELD && value.trim_ascii().is_empty() => {
                     Some(format!("has an empty {key}"))
@@ -129,6 +131,11 @@ async fn read_entries(ctx: &Context, namespace: &str, kind: Kind, name: &str) ->
             };
             Api::<ConfigMap>::namespaced(ctx.client.clone(), namespace).get_opt(name).await.map(|it| it.map(entries))
         }
+        Kind::PersistentVolumeClaim => {
+            // No new pod can use a claim that is being deleted.
+            let entries = |claim: PersistentVolumeClaim| claim.metadata.deletion_timestamp.is_none().then(Entries::new);
+            Api::namespaced(ctx.client.clone(), namespace).get_opt(name).await.map(|it| it.and_then(entries))
+        }
     };
     found.doing(|| format!("cannot read {kind:?} {name}"))
 }
@@ -168,13 +175,17 @@ fn of_pod(pod: &Value) -> Vec<Reference<'_>> {
         ("configMap", Kind::ConfigMap),
         ("configMapRef", Kind::ConfigMap),
         ("configMapKeyRef", Kind::ConfigMap),
+        ("persistentVolumeClaim", Kind::PersistentVolumeClaim),
     ];
     let holders = volumes.chain(variables).chain(sources);
     holders.filter_map(|holder| fields.iter().find_map(|(field, kind)| reference(&holder[field], *kind))).collect()
 }
 
 fn reference(source: &Value, kind: Kind) -> Option<Reference<'_>> {
-    let name = source["secretName"].as_str().or(source["name"].as_str()).filter(|_| source["optional"] != true)?;
+    let name = ["secretName", "claimName", "name"]
+        .iter()
+        .find_map(|key| source[key].as_str())
+        .filter(|_| source["optional"] != true)?;
     let keys = items(&source["items"]).chain([source]).filter_map(|it| it["key"].as_str()).collect();
     Some(Reference { field: POD_FIELD, kind, name, keys })
 }
