@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from confluent_kafka.admin import AdminClient, ConfigResource
+from confluent_kafka.admin import AclBinding, AdminClient, ConfigResource
 
 import launch
 import servers
@@ -122,6 +122,19 @@ def test_an_authorizer_leaves_permissions_only_to_super_users(member: Member) ->
     assert "listener A stays closed" in member.start("SASL_PLAINTEXT", **SASL, **AUTHORIZER, KAFKA_SUPER_USERS="User:ops")
     assert member.open_listeners() == "B"
     assert [member.tool("kafka-topics --list", "B", f"{user}:s3cret").stdout for user in ("app", "ops")] == ["", "orders\n"]
+
+
+def test_a_start_with_a_closed_listener_locks_its_users_out_and_keeps_their_acls(member: Member) -> None:
+    protected = SASL | AUTHORIZER | {"KAFKA_SUPER_USERS": "User:ops;User:boss"}
+    assert 'no effect on "boss"' in member.start("SASL_PLAINTEXT", **protected)
+    login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "ops", "sasl.password": "s3cret"}
+    admin = AdminClient({"bootstrap.servers": f"{HOST}:{member.ports['B']}", **login})
+    acl = AclBinding("topic", "orders", "literal", "User:app", "*", "all", "allow")
+    admin.create_acls([acl])[acl].result(TIMEOUT)
+    member.start("SASL_PLAINTEXT", KAFKA_SASL_ENABLED_MECHANISMS="PLAIN", KAFKA_OPTS="-Djava.security.auth.login.config=none")
+    assert not member.admitted("A", "app:s3cret", "ops:s3cret")
+    member.start("SASL_PLAINTEXT", **protected)
+    assert [member.tool(f"kafka-topics --create --topic {it}", "B", "app:s3cret").returncode == 0 for it in ("orders", "other")] == [True, False]
 
 
 def test_no_login_requirement_is_weakened(member: Member) -> None:

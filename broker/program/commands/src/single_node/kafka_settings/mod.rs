@@ -74,6 +74,7 @@ impl KafkaSettings {
                 Err(why) => settings.errors.push(format!("all Kafka listeners stay closed: {why}")),
             }
         }
+        settings.objects.may_lack_users = own.is_turned_off || !settings.errors.is_empty();
         settings.report(&properties, config);
         settings
     }
@@ -175,6 +176,12 @@ impl KafkaSettings {
             let warning = "Kafka's settings describe several brokers, but single members share no data: keep one of \
                            them, and give clients only its address";
             self.warnings.push(warning.into());
+        }
+        for name in self.objects.super_users.iter().flatten().filter(|it| !self.objects.users.contains_key(*it)) {
+            tracing::warn!(
+                "KAFKA_SUPER_USERS has no effect on {name:?}, since no open listener defines that user: give it \
+                 permissions and the tag `administrator` yourself"
+            );
         }
         let unused = properties.unused();
         if !unused.is_empty() {

@@ -16,6 +16,8 @@ const TAG: &str = "kafka-settings";
 pub(crate) struct UsersAndTopics {
     pub(super) vhost: String,
     pub(super) users: Passwords,
+    /// A listener stays closed, so its users are unknown.
+    pub(super) may_lack_users: bool,
     /// `None` without an authorizer: then every user may do everything with topics.
     pub(super) super_users: Option<Vec<String>>,
     /// The value of `KAFKA_CREATE_TOPICS`.
@@ -30,7 +32,7 @@ impl UsersAndTopics {
             let name = user["name"].as_str().unwrap_or_default();
             let is_ours = user["tags"].as_array().is_some_and(|tags| tags.iter().any(|tag| tag == TAG));
             if is_ours && !wanted.contains_key(name) {
-                api.remove_if_there(&format!("users/{}", segment(name))).await?;
+                self.remove_user(api, name).await?;
             } else if !is_ours && wanted.remove(name).is_some() {
                 tracing::warn!("the user {name:?} exists already, so Kafka's settings do not change it");
             }
@@ -42,6 +44,17 @@ impl UsersAndTopics {
             self.create_topic(api, topic).await?;
         }
         Ok(())
+    }
+
+    /// Deleting a user deletes its ACLs, which a mistake in the settings must not do.
+    async fn remove_user(&self, api: &Api, name: &str) -> Result<(), CommandError> {
+        let path = format!("users/{}", segment(name));
+        if self.may_lack_users {
+            tracing::warn!("the user {name:?} has no password while its Kafka listener is closed");
+            return put(api, &path, json!({ "password_hash": "", "scram_verifiers": [], "tags": [TAG] })).await;
+        }
+        tracing::warn!("deleting the user {name:?} and its ACLs, since Kafka's settings no longer have it");
+        api.remove_if_there(&path).await
     }
 
     async fn put_user(&self, api: &Api, name: &String, password: &str) -> Result<(), CommandError> {
