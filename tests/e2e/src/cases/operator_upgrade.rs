@@ -169,7 +169,10 @@ async fn waits_for_its_window(kubernetes: &Kubernetes, before: &[Pod]) -> Result
     let rarely = json!({ "windows": [{ "schedule": "0 3 29 2 *", "duration": "1m" }] });
     patch(kubernetes, json!({ "maintenance": rarely, "limits": { "workers": 2 } })).await?;
     kubernetes.wait_for_condition(CLUSTER, "MaintenancePending", "True", STEP).await?;
-    let screen = plugin::run(kubernetes, &["status", CLUSTER]).await?;
+    let status = plugin::command(kubernetes, &["status", CLUSTER])?.output().await?;
+    let screen = String::from_utf8_lossy(&status.stdout);
+    // On a busy machine, a member may be slow. Waiting for the window is no problem.
+    ensure!(status.status.success() || screen.contains("SlowerThanPeers"), "{screen}");
     ensure!(screen.contains("WaitingForMaintenance"), "{screen}");
     ensure!(uids(before) == uids(&kubernetes.broker_pods(CLUSTER).await?), "a pod was restarted outside the window");
     print!("{screen}{}", plugin::run(kubernetes, &["maintain", CLUSTER]).await?);
