@@ -16,7 +16,7 @@ pub enum InvalidSpec {
     NoPassword,
     #[error("the key {key} of Secret {secret} (uriSecret) {problem}")]
     Uris { secret: String, key: &'static str, problem: UriProblem },
-    #[error("acls[{index}] {problem}")]
+    #[error("acls[{index}] {problem}. Until then, the previous permissions and ACLs stay in force")]
     Acl { index: usize, problem: AclProblem },
 }
 
