@@ -180,6 +180,8 @@ impl MachineVersion {
     pub const FREED_BODIES: MachineVersion = MachineVersion(13);
     /// Members report their files and threads, the memory of queues, and what transactions hold.
     pub const RESOURCE_REPORTS: MachineVersion = MachineVersion(13);
+    /// Adds the queues for JMS client ids and delivery delays, and the argument `x-activemq-dlq`.
+    pub const JMS_CONVENTIONS: MachineVersion = MachineVersion(13);
     /// A restored or promoted cluster remembers the clusters that it continues.
     pub const ANCESTORS: MachineVersion = MachineVersion(11);
     /// A lost retained message that is appended replaces its topic's present one.

@@ -78,6 +78,7 @@ pub use record_types::{
     RaftGroupMetadata, Target, UserInfo, Vhost,
 };
 pub use replies_and_changes::{Change, MetaEffect, MetaReply, Refusal};
+pub use settings::default_dead_letter_queue::DEFAULT_DLQ;
 pub use settings::effective_queue_settings::DeadLetterTarget;
 pub use settings::policies::{ApplyTo, EffectivePolicy, NewPolicy, Policy, PolicyKind, keys_not_honoured};
 pub use settings::policy_error::PolicyError;
@@ -86,7 +87,9 @@ pub use settings::streams::{PARTITION_ORDER, StreamRules, interval_ms};
 pub use topology::delete_tenant_objects::MetaMemoryKind;
 pub(crate) use topology::internal_queues::names as queue_names;
 pub use topology::internal_queues::names::qos_0_queue_name;
-pub use topology::internal_queues::names::{CONSUMER_GROUPS_QUEUE, name_in_restored_vhost};
+pub use topology::internal_queues::names::{
+    CONSUMER_GROUPS_QUEUE, SCHEDULED_QUEUE, jms_client_id_queue, name_in_restored_vhost,
+};
 pub use topology::internal_queues::{
     InternalQueue, QueueKindRules, QueueOperation, QueueRule, RestoreRule, TOPICS_EXCHANGE,
 };

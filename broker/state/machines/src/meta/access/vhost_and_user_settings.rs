@@ -345,11 +345,12 @@ impl MetaMachine {
     }
 
     /// The queues of a virtual host that count towards `max-queues`.
-    pub(in crate::meta) fn counted_queues(&self, vhost: &str) -> u64 {
+    pub fn counted_queues(&self, vhost: &str) -> u64 {
         let Some(vhost) = self.vhost(vhost) else { return 0 };
         let uncounted =
             queue_names::SINGLETONS.into_iter().filter(|name| !QueueKindRules::of(name).is_counted(self.version));
-        (vhost.queues.len() - uncounted.filter(|name| vhost.queues.contains_key(*name)).count()) as u64
+        let singletons = uncounted.filter(|name| vhost.queues.contains_key(*name)).count();
+        (vhost.queues.len() - singletons - queue_names::jms_client_ids_in(vhost)) as u64
     }
 
     /// Refuses a new queue if its virtual host has reached its limit.

@@ -9,6 +9,7 @@ use crate::meta::cluster::rabbitmq_compatibility::RabbitmqBehaviour;
 use crate::meta::machine::MetaMachine;
 use crate::meta::protocols::mqtt_sessions::MAX_RETAINED;
 use crate::meta::record_types::QueueInfo;
+use crate::meta::settings::default_dead_letter_queue::DEFAULT_DLQ;
 use crate::meta::topology::internal_queues::{LimitRule, QueueKindRules};
 use crate::meta::topology::queue_types::QueueType;
 use crate::meta::topology::queues::queue_settings;
@@ -25,6 +26,8 @@ pub struct DeadLetterTarget<'a> {
     pub keeps_unroutable: bool,
     /// True if dead letters do not wait for a target queue that is full (`at-most-once`, if it is set).
     pub drops_refused: bool,
+    /// True for [`DEFAULT_DLQ`], which no dead-letter exchange has replaced.
+    pub is_default: bool,
 }
 
 /// A queue's arguments and its merged policies.
@@ -133,7 +136,7 @@ impl MetaMachine {
         let rules = self.rules_of(id, info);
         let behaviour = self.rabbitmq_compatibility().behaviour();
         let delivery_limit = rules.delivery_limit(behaviour);
-        let dead_letters = rules.first("dead-letter-exchange").is_some();
+        let dead_letters = rules.first("dead-letter-exchange").is_some() || self.has_default_dlq(info);
         let limits = QueueLimits {
             message_ttl_ms: rules.smallest("message-ttl"),
             expires_ms: rules.smallest("expires").filter(|_| may_expire),
@@ -157,11 +160,14 @@ impl MetaMachine {
 
     /// Where a queue's dead letters go, if it has a dead-letter exchange.
     pub fn dead_letter_target(&self, id: QueueId) -> Option<DeadLetterTarget<'_>> {
-        let rules = self.rules_of(id, self.queue(id)?);
+        let info = self.queue(id)?;
+        let rules = self.rules_of(id, info);
         let text = |name: &str| rules.first(name).and_then(Value::as_text);
+        let is_default = text("dead-letter-exchange").is_none() && self.has_default_dlq(info);
         Some(DeadLetterTarget {
-            exchange: text("dead-letter-exchange")?,
-            routing_key: text("dead-letter-routing-key"),
+            is_default,
+            exchange: if is_default { "" } else { text("dead-letter-exchange")? },
+            routing_key: if is_default { Some(DEFAULT_DLQ) } else { text("dead-letter-routing-key") },
             keeps_unroutable: text("dead-letter-strategy") == Some("at-least-once"),
             drops_refused: text("dead-letter-strategy") == Some("at-most-once"),
         })

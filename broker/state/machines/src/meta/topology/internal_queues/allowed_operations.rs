@@ -34,7 +34,7 @@ pub struct QueueKindRules {
     // Declarations
     /// From which version on the machine creates it. Gateways refuse all names with `amq.` to clients.
     declarable_since: Option<MachineVersion>,
-    /// From which version on it does not count towards `max-queues`. Only for [`names::SINGLETONS`].
+    /// From which version on it does not count towards `max-queues`. Only for [`names::SINGLETONS`] and client ids.
     uncounted_since: Option<MachineVersion>,
 
     // Policies
@@ -212,6 +212,28 @@ const SHOVEL_BACKLOG: QueueKindRules = QueueKindRules {
     is_imported: true,
 };
 
+const JMS_CLIENT_ID: QueueKindRules = QueueKindRules {
+    content: "a JMS client id",
+    publish: Refused,
+    move_into: Refused,
+    bind: Refused,
+    consume: Refused,
+    browse: Refused,
+    purge: Refused,
+    delete: Refused,
+    has_topics_as_keys: false,
+    is_declared_by_first_message: false,
+    declarable_since: Some(MachineVersion::JMS_CONVENTIONS),
+    // A connection has at most one, and consumers must get in at the limit.
+    uncounted_since: Some(MachineVersion::JMS_CONVENTIONS),
+    limits: LimitRule::Unlimited,
+    federate: Refused,
+    // It is exclusive, so no backup has it.
+    restore: RestoreRule::Copied,
+    export: Refused,
+    is_imported: false,
+};
+
 impl QueueKindRules {
     /// The row for the queue of this name, which need not be an internal one.
     pub fn of(queue: &str) -> &'static QueueKindRules {
@@ -221,6 +243,7 @@ impl QueueKindRules {
             Some(InternalQueue::KafkaGroups) => &KAFKA_GROUPS,
             Some(InternalQueue::MqttSession) => &MQTT_SESSION,
             Some(InternalQueue::ShovelBacklog) => &SHOVEL_BACKLOG,
+            Some(InternalQueue::JmsClientId) => &JMS_CLIENT_ID,
             None if names::is_reserved(queue) => &RESERVED,
             None => &ORDINARY,
         }

@@ -31,6 +31,8 @@ pub enum InternalQueue {
     MqttSession,
     /// The messages that a shovel has yet to move from an exchange.
     ShovelBacklog,
+    /// The lock for a JMS client id. It has no messages.
+    JmsClientId,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,6 +15,9 @@ pub const CONSUMER_GROUPS_QUEUE: &str = "amq.kafka.groups";
 pub(crate) const SINGLETONS: [&str; 2] = [RETAINED_QUEUE, CONSUMER_GROUPS_QUEUE];
 /// The name of the exchange follows.
 const DELAYS_PREFIX: &str = "amq.delayed.";
+/// Messages with a delivery delay, for any exchange. No delayed exchange can have the name that this implies.
+pub const SCHEDULED_QUEUE: &str = "amq.delayed.amq.scheduled";
+const JMS_CLIENT_ID_PREFIX: &str = "amq.jms.client-id.";
 /// RabbitMQ's name for the queue of a session has the client id between these.
 const SESSION_PREFIX: &str = "mqtt-subscription-";
 const SESSION_SUFFIX: &str = "qos1";
@@ -31,6 +34,7 @@ impl InternalQueue {
             CONSUMER_GROUPS_QUEUE => Some(InternalQueue::KafkaGroups),
             _ if queue.starts_with(BACKLOG_PREFIX) => Some(InternalQueue::ShovelBacklog),
             _ if is_session => Some(InternalQueue::MqttSession),
+            _ if queue.starts_with(JMS_CLIENT_ID_PREFIX) => Some(InternalQueue::JmsClientId),
             _ => delayed_exchange(queue).map(|_| InternalQueue::Delays),
         }
     }
@@ -71,6 +75,18 @@ pub fn qos_0_queue_name(queue: &str, client: &str) -> Option<String> {
 
 pub(crate) fn is_shared_subscription(queue: &str) -> bool {
     queue.starts_with(SHARED_SUBSCRIPTION_PREFIX)
+}
+
+pub fn jms_client_id_queue(client_id: &str) -> String {
+    format!("{JMS_CLIENT_ID_PREFIX}{client_id}")
+}
+
+pub(crate) fn jms_client_ids_in(vhost: &Vhost) -> usize {
+    vhost
+        .queues
+        .range(JMS_CLIENT_ID_PREFIX.to_owned()..)
+        .take_while(|(name, _)| name.starts_with(JMS_CLIENT_ID_PREFIX))
+        .count()
 }
 
 /// `digest` identifies the shovel.
