@@ -140,6 +140,8 @@ pub(crate) enum Continuation {
     Done,
     /// Group 0 prepares an MQTT call, which is then made again.
     MqttAgain(Box<MqttCall>),
+    /// Group 0 takes or gives up the lock for a JMS client id.
+    JmsClientId,
     /// A queue's group answers an MQTT call.
     Mqtt(MqttContinuation),
     /// Group 0 declares a queue.
@@ -202,6 +204,7 @@ impl Continuation {
             Self::DeleteOnceStored(pending) => &pending.name,
             Self::MqttAgain(_)
             | Self::Mqtt(_)
+            | Self::JmsClientId
             | Self::Done
             | Self::Deleted { .. }
             | Self::Drain { .. }

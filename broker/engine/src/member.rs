@@ -406,6 +406,7 @@ impl Member {
                 &mut self.cx,
             );
             self.clients.logins.tick_expiry(&mut self.clients.connections, &self.cluster, &mut self.cx);
+            self.clients.jms_client_ids.tick(&mut self.clients.connections, &mut self.cluster, &self.cx);
             self.clients.mqtt.tick(
                 &mut self.clients.connections,
                 &mut self.clients.commands,

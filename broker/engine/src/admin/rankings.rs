@@ -62,7 +62,9 @@ fn top<'a>(count: usize, values: impl IntoIterator<Item = (Name<'a>, u64)>) -> V
 fn is_for_consumers(queue: &str) -> bool {
     match InternalQueue::named(queue) {
         None | Some(InternalQueue::MqttSession | InternalQueue::ShovelBacklog) => true,
-        Some(InternalQueue::Delays | InternalQueue::Retained | InternalQueue::KafkaGroups) => false,
+        Some(
+            InternalQueue::Delays | InternalQueue::Retained | InternalQueue::KafkaGroups | InternalQueue::JmsClientId,
+        ) => false,
     }
 }
 

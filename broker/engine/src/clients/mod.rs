@@ -52,6 +52,7 @@ pub(crate) struct Clients {
     pub(crate) local_replicas: consumers::local_replica_reads::LocalPayloadCache,
     pub(crate) streams: Streams,
     pub(crate) mqtt: MqttSessions,
+    pub(crate) jms_client_ids: adapters::jms::client_ids::ClientIds,
     deletions: Deletions,
     hang_ups: HangUps,
 }

@@ -36,6 +36,8 @@ pub struct MemberConfig {
     pub avoids_slow_members: bool,
     /// What this member's configuration says. The metadata has the value that is in effect.
     pub rabbitmq_compatibility: RabbitmqCompatibility,
+    /// Whether new AMQP 1.0 and STOMP connections follow ActiveMQ's conventions.
+    pub activemq_compatibility: bool,
     /// The server version that clients see.
     pub version: String,
     /// The largest accepted message body, in bytes.
@@ -79,6 +81,7 @@ pub struct MemberConfig {
 /// The part of [`MemberConfig`] that can change while the member runs.
 #[derive(Clone, Debug)]
 pub struct LiveConfig {
+    pub activemq_compatibility: bool,
     pub audit: AuditLevel,
     pub avoids_slow_members: bool,
     pub budgets: Budgets,
@@ -97,6 +100,7 @@ impl MemberConfig {
             budgets: self.budgets,
             compression: self.compression,
             rabbitmq_compatibility: self.rabbitmq_compatibility,
+            activemq_compatibility: self.activemq_compatibility,
             topic_defaults: self.topic_defaults,
             cache_bytes: self.replication.cache_bytes,
             copy_bytes_per_second: self.replication.copy_bytes_per_second,
@@ -109,6 +113,7 @@ impl MemberConfig {
         self.budgets = Budgets { topology_when_short: self.budgets.topology_when_short, ..live.budgets };
         self.compression = live.compression;
         self.rabbitmq_compatibility = live.rabbitmq_compatibility;
+        self.activemq_compatibility = live.activemq_compatibility;
         self.topic_defaults = live.topic_defaults;
         self.replication.cache_bytes = live.cache_bytes;
         self.replication.copy_bytes_per_second = live.copy_bytes_per_second;
@@ -181,6 +186,7 @@ impl Default for MemberConfig {
             holds_version: false,
             avoids_slow_members: true,
             rabbitmq_compatibility: RabbitmqCompatibility::Unset,
+            activemq_compatibility: false,
             version: env!("CARGO_PKG_VERSION").into(),
             max_message_bytes: 128 << 20,
             frame_max: 131_072,

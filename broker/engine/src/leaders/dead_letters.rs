@@ -12,8 +12,10 @@
 //! | `park_undeliverable` | sets waiting letters aside, so that they hold up no others, and checks them again |
 //! | `transient_queues`, `exclusive_queue_flush` | letters of transient queues; those of a connection that is closed |
 //! | `x_death_headers`, `delayed_messages` | the headers of a dead letter, and of a delayed message |
+//! | `default_queue` | `ActiveMQ.DLQ` |
 
 mod capacity_waiters;
+mod default_queue;
 mod delayed_messages;
 mod exclusive_queue_flush;
 mod in_flight;
@@ -30,7 +32,7 @@ use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, Properties};
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
-use holdfast_machines::meta::{DeadLetterTarget, MetaMachine};
+use holdfast_machines::meta::{DEFAULT_DLQ, DeadLetterTarget, MetaMachine, SCHEDULED_QUEUE};
 use holdfast_machines::queue::{DeadLetter, DeathReason, QueueCapacity, QueueCommand, QueueMachine, QueueReply, Span};
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion, Publication};
@@ -133,6 +135,7 @@ pub(crate) struct DeadLetters {
     closing: Vec<exclusive_queue_flush::ClosingSession>,
     next_look: Instant,
     attempts: u64,
+    missing_queues: default_queue::MissingQueues,
 }
 
 impl DeadLetters {
@@ -292,6 +295,8 @@ enum RouteOutcome {
     To(Route),
     /// The letter waits until it has a target queue. The text says why it has none.
     Unroutable(String),
+    /// The letter waits until its target queue has been created.
+    AwaitsQueue,
 }
 
 impl Leaders {
@@ -348,11 +353,14 @@ impl Leaders {
             )));
         }
         if let Some(exchange) = meta.delayed_exchange(letter.queue) {
-            let (message, found) = delayed_messages::routed(meta, &info.vhost, exchange, message, draw);
+            let (message, found) = match info.name == SCHEDULED_QUEUE {
+                true => delayed_messages::scheduled(meta, &info.vhost, message, draw),
+                false => delayed_messages::routed(meta, &info.vhost, exchange, message, draw),
+            };
             return Ok(RouteOutcome::To(Route { message, targets: targets_of(meta, found), ..Route::default() }));
         }
         let of = || format!("queue '{}' in vhost '{}'", info.name, info.vhost);
-        let Some(DeadLetterTarget { exchange, routing_key, keeps_unroutable, drops_refused }) =
+        let Some(DeadLetterTarget { exchange, routing_key, keeps_unroutable, drops_refused, is_default }) =
             meta.dead_letter_target(letter.queue)
         else {
             if !meta.is_undeclared(letter.queue) {
@@ -361,6 +369,17 @@ impl Leaders {
             // The queue's arguments were lost: a forced recovery found the queue on a disk, but not in the metadata.
             return Ok(RouteOutcome::Unroutable(format!("{} has lost the name of its dead-letter exchange", of())));
         };
+        if is_default && !default_queue::takes(&message, letter.reason) {
+            return Ok(RouteOutcome::To(Route { drops_refused: true, ..Route::default() }));
+        }
+        if is_default && meta.vhost(&info.vhost).is_some_and(|vhost| !vhost.queues.contains_key(DEFAULT_DLQ)) {
+            if meta.vhost_limits(&info.vhost).queues.is_some_and(|max| meta.counted_queues(&info.vhost) >= max) {
+                let why = format!("{} needs the queue '{DEFAULT_DLQ}': raise the limit max-queues", of());
+                return Ok(RouteOutcome::Unroutable(why));
+            }
+            self.dead_letters.missing_queues.vhosts.insert(info.vhost.clone());
+            return Ok(RouteOutcome::AwaitsQueue);
+        }
         let death = Death { queue: &info.name, reason: letter.reason, at_s: letter.died_ms / 1000 };
         let dead = death.dead_letter(message, exchange, routing_key);
         let copies = if dead.has_new_key {
@@ -457,6 +476,7 @@ impl DeadLetterPublisher<'_> {
     /// Publishes dead letters, and tells the machines which ones are stored. Returns true if there was anything to do.
     pub(crate) fn send_dead_letters(&mut self) -> bool {
         let mut any = self.notify_capacity();
+        self.leaders.dead_letters.missing_queues.declare(self.cluster, self.cx);
         // Wait for fresh metadata. Old metadata could send a letter to a queue that is no longer bound, or drop it
         // although a queue is bound.
         if self.leaders.dead_letters.due.is_empty()

@@ -4,6 +4,8 @@
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;
+use holdfast_session::adapter::Session;
+use holdfast_session::jms::{self, Destinations};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode_str, percent_encode};
 
 use crate::error::invalid;
@@ -41,6 +43,15 @@ pub(crate) fn encoded(bytes: &[u8]) -> PercentEncode<'_> {
 /// The address by which a client reaches this queue.
 pub(crate) fn of_queue(name: &ShortStr) -> String {
     format!("/queues/{}", encoded(name.as_bytes()))
+}
+
+/// What a plain name means by ActiveMQ's conventions. `None` if they do not apply.
+pub(crate) fn jms_destinations(text: &str, is_topic: bool, session: &Session) -> Result<Option<Destinations>, Refusal> {
+    let (kind, names) = match text.strip_prefix("topic://") {
+        Some(names) => (jms::Kind::Topic, names),
+        None => (if is_topic { jms::Kind::Topic } else { jms::Kind::Queue }, text),
+    };
+    (session.config().follows_activemq && !text.starts_with('/')).then(|| Destinations::parse(names, kind)).transpose()
 }
 
 impl Address {

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::adapter::amqp1_links::LinkEvent;
 use holdfast_session::adapter::{Event, ProtocolAdapter, Session, Step};
-use holdfast_session::{Needs, Refusal};
+use holdfast_session::{Needs, Refusal, jms};
 
 use crate::codec::{EMPTY_FRAME, Frame, Kind, MAX_DEPTH, SASL_HEADER};
 use crate::error::{Amqp1Error, required, unexpected, unsupported};
@@ -40,6 +40,8 @@ pub(crate) enum Phase {
     Header,
     /// `open`, which names the virtual host.
     Opening,
+    /// Nothing, until the client's container id is known to be unique.
+    Claiming,
     Open,
     /// Nothing: the broker has written its last frame.
     Closed,
@@ -52,6 +54,8 @@ pub struct Amqp1 {
     pub(crate) member: String,
     /// The client's name for itself, which is the client id in JMS.
     pub(crate) container: String,
+    /// Whether no other connection may have that name.
+    pub(crate) is_sole: bool,
     /// The wall clock at time 0 of the session's clock.
     pub(crate) epoch_ms: i64,
     pub(crate) phase: Phase,
@@ -234,7 +238,15 @@ impl ProtocolAdapter for Amqp1 {
     fn event(&mut self, event: Event, session: &mut Session) -> Result<(), Refusal> {
         match event {
             _ if self.phase == Phase::Closed => {}
+            Event::LoggedIn if self.is_sole => {
+                self.phase = Phase::Claiming;
+                jms::claim_client_id(&self.container, None, 1, session)?;
+            }
             Event::LoggedIn => self.send_open(Admission::Granted, session),
+            Event::Link { event: LinkEvent::Replied { .. }, .. } if self.phase == Phase::Claiming => {
+                self.send_open(Admission::Granted, session)
+            }
+            Event::ChannelFailed { refusal, .. } if self.phase == Phase::Claiming => return Err(refusal),
             Event::Link { channel, event } => self.link_event(channel, event, session),
             Event::Delivered { channel, tag, redelivered, message, .. } => {
                 if let Some(link) = self.outbound.get_mut(&channel).filter(|_| session.takes_deliveries()) {
@@ -275,7 +287,7 @@ impl ProtocolAdapter for Amqp1 {
         if let Some(frame) = self.postponed.take() {
             return self.frame(frame, session);
         }
-        let Some(input) = input else { return Ok(Step::Waits) };
+        let Some(input) = input.filter(|_| self.phase != Phase::Claiming) else { return Ok(Step::Waits) };
         let is_header = matches!(self.phase, Phase::SaslHeader | Phase::Header);
         let Some(size) = is_header.then_some(SASL_HEADER.len()).or(Frame::size(input)) else {
             return Ok(Step::NeedsInput);
@@ -309,6 +321,10 @@ impl ProtocolAdapter for Amqp1 {
         let requests = self.requests.values().map(|it| it.held_bytes());
         let records = self.transport.lanes.values().map(|it| it.unsettled.len() * RECORD_BYTES);
         links.chain(transfers).chain(requests).chain(records).sum::<usize>() + self.transactions.bytes
+    }
+
+    fn lasting_bytes(&self) -> usize {
+        self.inbound.values().map(|it| it.lasting_bytes()).sum()
     }
 
     fn deadline_us(&self) -> Option<u64> {

@@ -24,6 +24,13 @@ impl Amqp1Error {
             .to_vec()
     }
 
+    /// The form that Qpid JMS reports as `InvalidClientIDException`.
+    pub fn of_container_id(&self) -> Vec<u8> {
+        let info = ["invalid-field", "container-id"].map(OutValue::Symbol);
+        let fields = [OutValue::Symbol("amqp:invalid-field"), OutValue::Text(self.text.as_str()), OutValue::Map(&info)];
+        OutValue::Composite(Kind::Error, &fields).to_vec()
+    }
+
     /// The outcome `rejected` with this error.
     pub fn rejection(&self) -> Vec<u8> {
         OutValue::Composite(Kind::Rejected, &[OutValue::Raw(&self.encode())]).to_vec()

@@ -6,8 +6,9 @@
 //!  broker:     SASL header, mechanisms       sasl-outcome     AMQP header, open
 //! ```
 
-use holdfast_amqp_codec::FieldValue;
+use holdfast_amqp_codec::{FieldValue, ReplyCode};
 use holdfast_session::adapter::Session;
+use holdfast_session::jms::CLIENT_ID_IDLE_MS;
 use holdfast_session::{Mechanism, Refusal};
 
 use crate::address::short;
@@ -17,9 +18,11 @@ use crate::error::{Amqp1Error, invalid, required, unexpected};
 use crate::message_conversion::table_of;
 use crate::session_flow_control::max_channels;
 
-/// Links without a target address, paired links for management, and the shared subscriptions of JMS. Clients use these
-/// only if the broker offers them.
-const CAPABILITIES: [&str; 3] = ["ANONYMOUS-RELAY", "LINK_PAIR_V1_0", "SHARED-SUBS"];
+/// Links without a target address, paired links for management, and the shared subscriptions and delays of JMS. Clients
+/// use these only if the broker offers them.
+const CAPABILITIES: [&str; 4] = ["ANONYMOUS-RELAY", "LINK_PAIR_V1_0", "SHARED-SUBS", "DELAYED_DELIVERY"];
+/// With this capability, a JMS client asks that its client id be unique.
+const SOLE_CONNECTION: &str = "sole-connection-for-container";
 /// Every peer must accept frames of this size (§2.4.1).
 const MIN_FRAME_BYTES: u32 = 512;
 /// The broker's `max-frame-size`. Larger messages take several frames.
@@ -71,7 +74,7 @@ impl Amqp1 {
 
     /// Takes the client's limits (§2.7.1), and asks for its virtual host. The broker's `open` waits for the result.
     pub(crate) fn open(&mut self, open: Value, session: &mut Session) -> Result<(), Refusal> {
-        let [container, host, frame_bytes, _, idle, _, _, _, _, properties] = open.fields();
+        let [container, host, frame_bytes, _, idle, _, _, _, desired, properties] = open.fields();
         let (frame_bytes, idle_ms) = (frame_bytes.uint().unwrap_or(u32::MAX), idle.uint().unwrap_or(0));
         if frame_bytes < MIN_FRAME_BYTES || (1..MIN_IDLE_MS).contains(&idle_ms) {
             return Err(invalid(format!(
@@ -79,6 +82,9 @@ impl Amqp1 {
             )));
         }
         self.container = required("container-id", container.text())?.to_owned();
+        // An id that Qpid JMS has generated is unique anyway.
+        self.is_sole =
+            session.config().follows_activemq && desired.has(SOLE_CONNECTION) && !self.container.starts_with("ID:");
         self.transport.max_frame_bytes = frame_bytes.min(MAX_FRAME_BYTES) as usize;
         // Each side has its own idle timeout. A factor of two allows for delays in the network.
         session.set_heartbeats(u64::from(idle_ms) * 1000 / 2, u64::from(session.config().heartbeat_s) * 2_000_000);
@@ -106,7 +112,13 @@ impl Amqp1 {
         .map(|(name, value)| [OutValue::Symbol(name), OutValue::Text(value)]);
         // Tells the client to wait for the `close` before it reports success.
         let refused = [OutValue::Symbol("amqp:connection-establishment-failed"), OutValue::Bool(true)];
-        let capabilities = CAPABILITIES.map(OutValue::Symbol);
+        let capabilities: Vec<_> =
+            CAPABILITIES.into_iter().chain(self.is_sole.then_some(SOLE_CONNECTION)).map(OutValue::Symbol).collect();
+        // Frequent heartbeats tell a second client from a failover. They do not shorten the broker's own timeout.
+        let idle_ms = match u32::from(session.config().heartbeat_s) * 1000 {
+            usual if self.is_sole && !(1..CLIENT_ID_IDLE_MS).contains(&usual) => CLIENT_ID_IDLE_MS,
+            usual => usual,
+        };
         // `container-id`, `hostname`, `max-frame-size`, `channel-max`, `idle-time-out`, two lists of locales, the
         // offered and the desired capabilities, `properties`.
         let fields = [
@@ -114,7 +126,7 @@ impl Amqp1 {
             OutValue::Null,
             OutValue::Uint(MAX_FRAME_BYTES),
             OutValue::Ushort(max_channels(session)),
-            OutValue::Uint(u32::from(session.config().heartbeat_s) * 1000),
+            OutValue::Uint(idle_ms),
             OutValue::Null,
             OutValue::Null,
             OutValue::Array(&capabilities),
@@ -126,17 +138,20 @@ impl Amqp1 {
 
     /// Reports an error in the frame that the phase allows. Before a protocol header there is none.
     pub(crate) fn failed(&mut self, refusal: Refusal, session: &mut Session) {
-        if self.phase == Phase::Opening {
+        let is_id_in_use = self.phase == Phase::Claiming && refusal.code == ReplyCode::ResourceLocked;
+        if matches!(self.phase, Phase::Opening | Phase::Claiming) {
             self.send_open(Admission::Refused, session);
         }
         match std::mem::replace(&mut self.phase, Phase::Closed) {
             Phase::Sasl => {
                 // After `auth`, clients do not try again. After `sys-temp` they do.
-                let code = if refusal.code == holdfast_amqp_codec::ReplyCode::ConnectionForced { 4 } else { 1 };
+                let code = if refusal.code == ReplyCode::ConnectionForced { 4 } else { 1 };
                 self.transport.send(0, Kind::SaslOutcome, &[OutValue::Ubyte(code)], session);
             }
             Phase::Open => {
-                self.transport.send(0, Kind::Close, &[OutValue::Raw(&Amqp1Error::from(refusal).encode())], session)
+                let error = Amqp1Error::from(refusal);
+                let error = if is_id_in_use { error.of_container_id() } else { error.encode() };
+                self.transport.send(0, Kind::Close, &[OutValue::Raw(&error)], session)
             }
             _ => {}
         }

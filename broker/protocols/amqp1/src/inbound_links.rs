@@ -12,15 +12,16 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
 use holdfast_session::Refusal;
-use holdfast_session::adapter::amqp1_links::LinkCall;
-use holdfast_session::adapter::{Message, Session};
+use holdfast_session::adapter::Session;
+use holdfast_session::jms::Destination;
 
-use crate::address::{Address, short};
+use crate::address::{Address, jms_destinations, short};
 use crate::codec::{Kind, OutValue, Value};
 use crate::connection::Amqp1;
 use crate::error::{Amqp1Error, invalid, required, unexpected, unsupported};
 use crate::management_and_txn_requests::{MAX_REQUEST_BYTES, MAX_REQUESTS};
-use crate::message_conversion::Sections;
+use crate::message_conversion::{Sections, TimedMessage};
+use crate::publication::{Ensured, Publication, Route};
 use crate::session_flow_control::{ACCEPTED, LinkNumbers, Transport};
 use crate::transactions::TransactionId;
 
@@ -36,6 +37,8 @@ pub(crate) enum Target {
         /// The client has called it a topic, so a message may have no route.
         is_topic: bool,
     },
+    /// Queues and topics, by ActiveMQ's conventions.
+    Jms(Vec<Destination>),
     /// Each message has its address in `to`.
     Anonymous,
     /// Responses go to the link with this name.
@@ -54,32 +57,6 @@ pub(crate) struct Delivery {
     pub payload: Bytes,
 }
 
-/// A message in the stored form, and how to route it.
-#[derive(Debug)]
-pub(crate) struct Publication {
-    pub message: Message,
-    /// A topic without subscribers is no error. Nor is a JMS reply whose requester has gone: the listener that sends it
-    /// would fail, and get the same request again for ever.
-    may_reach_nobody: bool,
-    /// Whether the routing key names a queue that is declared if it is missing.
-    creates_queue: bool,
-}
-
-impl Publication {
-    /// `ensured` is the last queue that the channel has made sure of.
-    pub fn send(self, channel: u16, ensured: &mut ShortStr, session: &mut Session) {
-        if self.creates_queue && *ensured != self.message.routing_key {
-            *ensured = self.message.routing_key.clone();
-            session.call(channel, LinkCall::EnsureQueue(ensured.clone()));
-        }
-        if self.may_reach_nobody {
-            session.publish(channel, self.message)
-        } else {
-            session.publish_mandatory(channel, self.message)
-        }
-    }
-}
-
 /// Why a publish was not stored. The engine tells this just before it resolves the publish.
 #[derive(Debug)]
 enum PublishFailure {
@@ -87,6 +64,17 @@ enum PublishFailure {
     Returned,
     /// It gets the outcome `rejected`, with this error.
     Refused(Refusal),
+    /// A queue has rejected it.
+    Nacked,
+}
+
+/// A delivery to a composite destination. It gets one outcome, once all its publishes have theirs.
+#[derive(Debug)]
+struct Composite {
+    /// The number of its first publish.
+    first: u64,
+    unresolved: usize,
+    failure: Option<PublishFailure>,
 }
 
 /// The broker's end of a link on which the client sends.
@@ -110,10 +98,11 @@ pub(crate) struct Inbound {
     published: u64,
     /// The ids of unsettled deliveries, by the number of their publish.
     ids: BTreeMap<u64, u32>,
+    /// By the number of their last publish.
+    composites: BTreeMap<u64, Composite>,
     /// Of the next publish to be resolved.
     failure: Option<PublishFailure>,
-    /// See [`Publication::send`].
-    ensured: ShortStr,
+    ensured: Ensured,
 }
 
 impl Inbound {
@@ -130,6 +119,7 @@ impl Inbound {
             pieces,
             published: 0,
             ids,
+            composites: BTreeMap::new(),
             failure: None,
             ensured,
         }
@@ -139,13 +129,19 @@ impl Inbound {
         self.pieces.len()
     }
 
+    pub fn lasting_bytes(&self) -> usize {
+        let named = if let Target::Jms(all) = &self.target { &all[..] } else { &[] };
+        self.ensured.jms.size_bytes()
+            + named.iter().map(|to| size_of::<Destination>() + to.name.as_bytes().len()).sum::<usize>()
+    }
+
     pub fn is_unsettled(&self, publish: u64) -> bool {
         self.ids.contains_key(&publish)
     }
 
     /// False for links with requests. They keep their credit during an alarm, so that a client can still purge a queue.
     fn publishes(&self) -> bool {
-        matches!(self.target, Target::Node { .. } | Target::Anonymous)
+        matches!(self.target, Target::Node { .. } | Target::Jms(_) | Target::Anonymous)
     }
 
     /// Grants new credit when enough is used up, or takes it away from a blocked publisher.
@@ -177,11 +173,12 @@ impl Inbound {
 
     /// The queue may have been deleted, so the next message makes sure of it again.
     pub fn returned(&mut self) {
-        (self.failure, self.ensured) = (Some(PublishFailure::Returned), ShortStr::EMPTY);
+        (self.failure, self.ensured) = (Some(PublishFailure::Returned), Ensured::default());
     }
 
     pub fn refused(&mut self, refusal: Refusal) {
         self.failure = Some(PublishFailure::Refused(refusal));
+        self.ensured.jms.clear();
     }
 
     /// Returns the delivery that the frame completes.
@@ -224,15 +221,23 @@ impl Inbound {
     }
 
     /// Converts a message, and finds its exchange and routing key.
-    fn publication(&self, payload: &Bytes, now_ms: i64) -> Result<Publication, Refusal> {
+    fn publication(&self, payload: &Bytes, now_ms: i64, session: &Session) -> Result<Publication, Refusal> {
         let sections = Sections::parse(payload)?;
-        sections.check_not_scheduled(now_ms)?;
+        let publication = |exchange, key, route| {
+            let TimedMessage { message, is_delayed } = sections.timed(payload, exchange, key, now_ms)?;
+            Ok(Publication { message, is_delayed, route })
+        };
+        let to_each = |all| publication(ShortStr::EMPTY, ShortStr::EMPTY, Route::Jms(all));
         let [_, _, to, subject] = sections.properties.fields();
         let (address, is_topic) = match &self.target {
             Target::Node { address, is_topic } => (address.clone(), *is_topic),
+            Target::Jms(all) => return to_each(all.clone()),
             _ => {
                 let to =
                     to.text().ok_or_else(|| invalid("the link has no target address, so each message needs `to`"))?;
+                if let Some(named) = jms_destinations(to, sections.is_for_topic(), session)? {
+                    return to_each(named.all);
+                }
                 (Address::parse(to, sections.is_for_topic())?, sections.is_for_topic())
             }
         };
@@ -242,7 +247,7 @@ impl Inbound {
             Address::Exchange { name, key: Some(key) } => (name, key, false),
             Address::Exchange { name, key: None } => (name, short(subject.text().unwrap_or_default())?, false),
         };
-        Ok(Publication { message: sections.stored(payload, exchange, key)?, may_reach_nobody, creates_queue })
+        publication(exchange, key, Route::Own { may_reach_nobody, creates_queue })
     }
 
     /// A delivery that came settled is confirmed too, since confirms are what renews the link's credit.
@@ -250,9 +255,13 @@ impl Inbound {
         if self.published == 0 {
             session.send(self.numbers.channel, Method::ConfirmSelect { no_wait: true });
         }
-        self.published += 1;
-        self.open += 1;
-        self.ids.extend(id.map(|id| (self.published, id)));
+        let (first, copies) = (self.published + 1, publication.copies());
+        self.published += copies as u64;
+        self.open += copies as u32;
+        self.ids.extend((first..=self.published).filter_map(|number| Some((number, id?))));
+        if copies > 1 {
+            self.composites.insert(self.published, Composite { first, unresolved: copies, failure: None });
+        }
         publication.send(self.numbers.channel, &mut self.ensured, session);
     }
 }
@@ -300,7 +309,7 @@ impl Amqp1 {
     fn publish(&mut self, channel: u16, Delivery { id, transaction, payload }: Delivery, session: &mut Session) {
         let Some(link) = self.inbound.get_mut(&channel) else { return };
         let now_ms = self.epoch_ms + (session.now_us() / 1000).cast_signed();
-        let (numbers, publication) = (link.numbers, link.publication(&payload, now_ms));
+        let (numbers, publication) = (link.numbers, link.publication(&payload, now_ms, session));
         let result = match transaction {
             None => publication.map(|it| link.publish(id, it, session)).map_err(Amqp1Error::from),
             Some(transaction) => self.transactions.publish(transaction, publication, session).map(|()| {
@@ -330,13 +339,24 @@ impl Amqp1 {
         let Some(link) = self.inbound.get_mut(&channel) else { return };
         let (numbers, id) = (link.numbers, link.ids.remove(&number));
         link.open = link.open.saturating_sub(1);
-        match link.failure.take() {
+        let mut failure = link.failure.take().or((!is_stored).then_some(PublishFailure::Nacked));
+        if let Some((&last, composite)) =
+            link.composites.range_mut(number..).next().filter(|(_, it)| it.first <= number)
+        {
+            composite.unresolved -= 1;
+            composite.failure = composite.failure.take().or(failure);
+            if composite.unresolved > 0 {
+                return;
+            }
+            failure = link.composites.remove(&last).and_then(|it| it.failure);
+        }
+        match failure {
             Some(PublishFailure::Refused(refusal)) => self.reject(numbers, id, refusal.into(), session),
             Some(PublishFailure::Returned) => {
                 self.transport.dispose(numbers.lane, id, OutValue::Composite(Kind::Released, &[]), session)
             }
-            None if is_stored => self.transport.dispose(numbers.lane, id, ACCEPTED, session),
-            None => {
+            None => self.transport.dispose(numbers.lane, id, ACCEPTED, session),
+            Some(PublishFailure::Nacked) => {
                 let fault =
                     Amqp1Error::new("amqp:resource-limit-exceeded", "a queue is full, or has too few replicas in sync");
                 self.transport.dispose(numbers.lane, id, OutValue::Raw(&fault.rejection()), session);

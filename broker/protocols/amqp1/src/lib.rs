@@ -48,6 +48,7 @@
 //! | `session_flow_control` | sessions, their windows, and the frames that leave |
 //! | `link_lifecycle`, `consumer_sources` | `attach` and `detach`; the queues and filters of consumers |
 //! | `inbound_links`, `outbound_links` | transfers from the client; transfers to it, with credit, drains and outcomes |
+//! | `publication` | publishes a message to its destinations |
 //! | `management_and_txn_requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
 
 /// Forwards to `holdfast_machines::planted_bug!`. This crate depends on that one only with the feature `mutants`.
@@ -70,6 +71,7 @@ mod management;
 mod management_and_txn_requests;
 mod message_conversion;
 mod outbound_links;
+mod publication;
 mod session_flow_control;
 mod transactions;
 

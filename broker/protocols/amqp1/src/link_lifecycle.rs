@@ -8,7 +8,7 @@ use holdfast_session::adapter::Session;
 use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::{Refusal, Reply};
 
-use crate::address::{Address, MANAGEMENT, of_queue};
+use crate::address::{Address, MANAGEMENT, jms_destinations, of_queue};
 use crate::codec::{Kind, OutValue, Value};
 use crate::connection::Amqp1;
 use crate::consumer_sources::{self, Source};
@@ -309,7 +309,14 @@ impl Amqp1 {
             }
             Some(MANAGEMENT) => return Ok(Some(Target::Management { pair: ShortStr::truncated(attach.name) })),
             None | Some("") => return Ok(Some(Target::Anonymous)),
-            Some(text) => Address::parse(text, is_topic)?,
+            Some(text) => match jms_destinations(text, is_topic, session)? {
+                Some(named) => {
+                    named.all.iter().for_each(|to| session.call(channel, LinkCall::CheckExchange(to.exchange())));
+                    named.all.iter().for_each(|to| to.prepare(channel, session));
+                    return Ok(Some(Target::Jms(named.all)));
+                }
+                None => Address::parse(text, is_topic)?,
+            },
         };
         match address.clone() {
             Address::Exchange { name, .. } => session.call(channel, LinkCall::CheckExchange(name)),

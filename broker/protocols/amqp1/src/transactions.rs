@@ -14,15 +14,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_amqp_codec::{Method, ShortStr};
+use holdfast_amqp_codec::Method;
 use holdfast_session::adapter::Session;
 use holdfast_session::{Outcome, Refusal};
 
 use crate::codec::{Kind, OutValue, Value};
 use crate::connection::RECORD_BYTES;
 use crate::error::{Amqp1Error, invalid, over_limit, unsupported};
-use crate::inbound_links::Publication;
 use crate::management_and_txn_requests::RequestOutcome;
+use crate::publication::{Ensured, Publication};
 use crate::session_flow_control::{ACCEPTED, Unsettled, max_channels};
 
 /// Tells the client that its commit has become a rollback (§4.5.8).
@@ -112,8 +112,9 @@ impl Transactions {
             Ok(mut publication) if self.bytes < max => {
                 // The copy does not keep the receive buffer in memory.
                 publication.message.body = Bytes::copy_from_slice(&publication.message.body);
-                transaction.bytes += publication.message.size_bytes();
-                self.bytes += publication.message.size_bytes();
+                let bytes = publication.message.size_bytes() * publication.copies();
+                transaction.bytes += bytes;
+                self.bytes += bytes;
                 transaction.publications.push(publication);
                 return Ok(());
             }
@@ -185,7 +186,7 @@ impl Transactions {
         if publications.is_empty() {
             return self.published(channel, Ok(()), session);
         }
-        let mut ensured = ShortStr::EMPTY;
+        let mut ensured = Ensured::default();
         session.send(channel, Method::TxSelect {});
         publications.into_iter().for_each(|it| it.send(channel, &mut ensured, session));
         session.send(channel, Method::TxCommit {});

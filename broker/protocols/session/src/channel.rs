@@ -9,6 +9,7 @@ use crate::amqp1_preserved_fields::without_origin;
 use crate::confirms::Confirms;
 use crate::frame_assembly::{Assembly, Content, Input, PUBLISH};
 use crate::header_truncation::truncate_to_fit;
+use crate::jms::shared_credit::SharedCredit;
 use crate::outbox::Shared;
 use crate::unacked::{Handle, Run, Unacked, ranges, settle_all};
 use crate::{AmqpError, Call, ChannelId, Delivery, Outcome, Publish, Request, Settle};
@@ -128,6 +129,8 @@ pub(crate) struct Channel {
     pub channel_prefetch: u16,
     /// Deliveries that exceed `channel_prefetch`, with their consumers.
     held: VecDeque<(u32, Delivery)>,
+    /// Present if several consumers have one credit. It limits them as `channel_prefetch` does.
+    pub shared_credit: Option<Box<SharedCredit>>,
     pub unacked: Unacked,
     pub published: u64,
     pub confirms: Option<Confirms>,
@@ -149,6 +152,7 @@ impl Channel {
             consumer_prefetch: 0,
             channel_prefetch: 0,
             held: VecDeque::new(),
+            shared_credit: None,
             is_closed_by_client: false,
             is_close_answered: false,
             failure: None,
@@ -330,6 +334,9 @@ impl Channel {
             self.return_unseen(consumer, &delivery, shared);
             return Ok(());
         }
+        if let Some(credit) = &mut self.shared_credit {
+            *credit.arrived.entry(consumer).or_default() += 1;
+        }
         if !self.held.is_empty() || self.is_full() {
             shared.held_delivery_bytes += delivery.size_bytes();
             self.held.push_back((consumer, delivery));
@@ -357,7 +364,8 @@ impl Channel {
     }
 
     fn is_full(&self) -> bool {
-        self.channel_prefetch > 0 && self.limited() >= u64::from(self.channel_prefetch)
+        (self.channel_prefetch > 0 && self.limited() >= u64::from(self.channel_prefetch))
+            || self.shared_credit.as_ref().is_some_and(|credit| credit.left() == 0)
     }
 
     /// Sends the deliveries that were held back, as far as the prefetch limit allows now.
@@ -382,6 +390,9 @@ impl Channel {
         let properties = fitting.ok_or_else(|| too_large(&delivery, MethodId::NONE, shared))?;
         let handle = Handle { consumer, queue: delivery.queue, number: delivery.number, is_got: false };
         let delivery_tag = self.unacked.deliver((!known.no_ack).then_some(handle));
+        if let Some(credit) = &mut self.shared_credit {
+            credit.sent += 1;
+        }
         if known.no_ack {
             shared.out.settle_when_sent(handle.settle(self.id, Outcome::Sent));
         }

@@ -43,6 +43,8 @@ pub struct Config {
     pub counts_returns: bool,
     /// Whether AMQP 1.0's link property `rabbitmq:consumer-timeout` has an effect.
     pub reads_link_timeouts: bool,
+    /// Whether AMQP 1.0 and STOMP follow ActiveMQ's conventions ([`crate::jms`]).
+    pub follows_activemq: bool,
     /// Part of the consumer tags that the broker generates. It makes them differ between connections.
     pub tag_seed: u64,
 }
@@ -67,6 +69,7 @@ impl Default for Config {
             anonymous_password: None,
             counts_returns: true,
             reads_link_timeouts: false,
+            follows_activemq: false,
             tag_seed: 0,
         }
     }

@@ -22,6 +22,7 @@ mod frame_dispatch;
 mod handshake;
 mod header_truncation;
 mod heartbeat;
+pub mod jms;
 mod management_view;
 pub mod mqtt_engine_calls;
 mod outbox;

@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
 use holdfast_session::adapter::amqp1_links::LinkEvent;
 use holdfast_session::adapter::{Event, Login, ProtocolAdapter, Publisher, Session, Step};
-use holdfast_session::{Needs, Refusal};
+use holdfast_session::{Needs, Refusal, jms};
 
 use crate::frame::{Frame, Parser, Version, invalid};
 use crate::headers::short;
@@ -32,6 +32,8 @@ const SERVER: &str = concat!("Holdfast/", env!("CARGO_PKG_VERSION"));
 /// How the current frame continues once its calls have ended.
 #[derive(Debug)]
 pub(crate) enum Continuation {
+    /// The client has got its client id.
+    Connected,
     /// The frame's reply queue has a name now, so it can be published.
     Send(Frame),
     /// The publishes of a commit are durable, so its acknowledgements may follow.
@@ -68,6 +70,13 @@ pub struct Stomp {
     pub(crate) subscriptions: BTreeMap<u16, Subscription>,
     /// The number of the newest subscription.
     pub(crate) last_subscription: u64,
+    /// The wall clock at time 0 of the session's clock.
+    pub(crate) epoch_ms: i64,
+    /// Only by ActiveMQ's conventions.
+    pub(crate) client_id: Option<String>,
+    /// What was known to exist at `prepared_us`. Frames that arrive together share one check.
+    pub(crate) prepared: jms::Prepared,
+    pub(crate) prepared_us: u64,
 }
 
 impl Default for Stomp {
@@ -86,6 +95,10 @@ impl Default for Stomp {
             transaction_bytes: 0,
             subscriptions: BTreeMap::new(),
             last_subscription: 0,
+            epoch_ms: 0,
+            client_id: None,
+            prepared: jms::Prepared::default(),
+            prepared_us: 0,
         }
     }
 }
@@ -114,6 +127,11 @@ pub(crate) fn session_name(session: &Session) -> String {
 }
 
 impl Stomp {
+    /// `wall_ms` is the time since 1970 at the session's time `now_us`.
+    pub fn new(wall_ms: u64, now_us: u64) -> Self {
+        Self { epoch_ms: wall_ms.cast_signed() - (now_us / 1000).cast_signed(), ..Self::default() }
+    }
+
     /// Begins to carry out a frame. What must wait for the engine is left in `awaited` and `then`.
     fn frame(&mut self, frame: Frame, session: &mut Session) -> Result<(), Refusal> {
         if !self.is_logged_in {
@@ -146,6 +164,8 @@ impl Stomp {
         let common = VERSIONS.into_iter().find(|(name, _)| accepted.split(',').any(|it| it.trim() == *name));
         let (name, version) = common.ok_or_else(|| invalid("the supported versions are 1.0, 1.1 and 1.2"))?;
         self.version = version;
+        self.client_id =
+            frame.get("client-id").filter(|id| session.config().follows_activemq && !id.is_empty()).map(str::to_owned);
         let Heartbeats { sends_ms, wants_ms } = Heartbeats::parse(frame.get("heart-beat").unwrap_or("0,0"))
             .ok_or_else(|| invalid("heart-beat must be two numbers, such as 10000,10000"))?;
         // A factor of two in each direction allows for delays in the network.
@@ -178,6 +198,13 @@ impl Stomp {
             self.write_receipt(receipt.as_ref(), session);
         }
         Ok(())
+    }
+
+    fn write_connected(&mut self, session: &mut Session) {
+        if let Some(connected) = self.connected.take() {
+            // `CONNECTED` has no escapes in any version (STOMP 1.2, "Value Encoding").
+            session.write(&connected.encode(Version::V10));
+        }
     }
 
     fn write_receipt(&self, id: Option<&ShortStr>, session: &mut Session) {
@@ -222,9 +249,14 @@ impl ProtocolAdapter for Stomp {
         match event {
             Event::LoggedIn => {
                 self.is_logged_in = true;
-                if let Some(connected) = self.connected.take() {
-                    // `CONNECTED` has no escapes in any version (STOMP 1.2, "Value Encoding").
-                    session.write(&connected.encode(Version::V10));
+                match &self.client_id {
+                    // A STOMP client need not send heartbeats, so only its user tells that it has reconnected.
+                    Some(id) => {
+                        jms::claim_client_id(id, Some("STOMP"), COMMIT_CHANNEL, session)?;
+                        self.awaited.push(COMMIT_CHANNEL);
+                        self.continuation = Some(Continuation::Connected);
+                    }
+                    None => self.write_connected(session),
                 }
             }
             Event::Confirmed { tag, multiple, is_stored } => {
@@ -279,6 +311,7 @@ impl ProtocolAdapter for Stomp {
             return Ok(Step::Waits);
         }
         match self.continuation.take() {
+            Some(Continuation::Connected) => self.write_connected(session),
             Some(Continuation::Send(frame)) => self.send(frame, session)?,
             Some(Continuation::Settle(settlements)) => self.settle(&settlements, session)?,
             Some(Continuation::DeleteQueue(queue)) => {

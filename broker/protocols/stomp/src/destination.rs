@@ -4,10 +4,12 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;
-use holdfast_session::adapter::Message;
+use holdfast_session::adapter::{Message, Session};
+use holdfast_session::jms::Destinations;
 use md5::{Digest, Md5};
 
-use crate::frame::invalid;
+use crate::activemq::destinations_of;
+use crate::frame::{Frame, invalid};
 use crate::headers::short;
 
 /// Valid only in `reply-to`. The rest of the name is private to the connection.
@@ -23,9 +25,18 @@ pub(crate) enum Destination {
     ExistingQueue(ShortStr),
     /// `key` is the routing key of a `SEND`, or the binding key of a subscription.
     Exchange { name: ShortStr, key: ShortStr },
+    /// Queues and topics, by ActiveMQ's conventions.
+    Jms(Destinations),
 }
 
 impl Destination {
+    pub(crate) fn of(frame: &Frame, session: &Session) -> Result<Self, Refusal> {
+        match destinations_of(frame, session)? {
+            Some(named) => Ok(Self::Jms(named)),
+            None => Self::parse(frame.need("destination")?),
+        }
+    }
+
     pub(crate) fn parse(text: &str) -> Result<Self, Refusal> {
         let name = |part: &str| short("destination", &part.replace("%2F", "/"));
         // The broker has written this name itself, without escapes, so it may contain slashes.

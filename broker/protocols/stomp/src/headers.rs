@@ -32,15 +32,6 @@ const RESERVED: [&str; 20] = [
     "type",
     "user-id",
 ];
-/// With these, ActiveMQ and Artemis deliver a message later. Ignoring them would deliver it too early.
-const SCHEDULING: [&str; 6] = [
-    "AMQ_SCHEDULED_CRON",
-    "AMQ_SCHEDULED_DELAY",
-    "AMQ_SCHEDULED_PERIOD",
-    "AMQ_SCHEDULED_REPEAT",
-    "AMQ_SCHEDULED_TIME",
-    "_AMQ_SCHED_DELIVERY",
-];
 
 /// The value of a header as a short string of AMQP. `header` is only for the error.
 pub(crate) fn short(header: &str, value: &str) -> Result<ShortStr, Refusal> {
@@ -53,10 +44,6 @@ fn table<'a>(entries: impl IntoIterator<Item = (&'a str, FieldValue)>) -> Result
 
 /// The properties of a `SEND`. Headers that are not reserved become the message's headers, as strings.
 pub(crate) fn properties_of(frame: &Frame) -> Result<BasicProperties, Refusal> {
-    if let Some(name) = SCHEDULING.into_iter().find(|name| !matches!(frame.get(name), None | Some("" | "0"))) {
-        let advice = "send the header x-delay to an exchange of type x-delayed-message";
-        return Err(invalid(format!("the header {name} is not supported: {advice}")));
-    }
     let text = |name| frame.get(name).map(|value| short(name, value)).transpose();
     let own = frame.headers.iter().filter(|(name, _)| !RESERVED.contains(&name.as_str()));
     let headers = table(own.map(|(name, value)| (name.as_str(), FieldValue::text(value))))?;

@@ -34,10 +34,12 @@
 //! |---|---|
 //! | `frame` | parsing and encoding |
 //! | `destination` | destinations, and the queues that they declare |
+//! | `activemq` | ActiveMQ's meaning of destinations and headers |
 //! | `headers` | headers as message properties and as arguments |
 //! | `connection` | login, the order of frames and receipts, errors |
 //! | `send_and_transactions`, `subscriptions` | `SEND` and transactions; `SUBSCRIBE`, `MESSAGE` and `ACK` |
 
+mod activemq;
 mod connection;
 mod destination;
 pub mod frame;

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
-use holdfast_session::Refusal;
 use holdfast_session::adapter::amqp1_links::{Declaration, LinkCall};
 use holdfast_session::adapter::{Message, Routing, Session};
+use holdfast_session::{Refusal, jms};
 
+use crate::activemq::expiration_of;
 use crate::connection::{COMMIT_CHANNEL, Continuation, PUBLISH_CHANNEL, Stomp};
 use crate::destination::{Destination, TEMP_QUEUE};
 use crate::frame::{Frame, invalid};
@@ -33,6 +34,8 @@ pub(crate) struct Transaction {
     messages: Vec<(Message, Routing)>,
     /// Its `/queue` destinations, which may expire before the commit.
     queues: BTreeMap<String, Declaration>,
+    /// The same by ActiveMQ's conventions.
+    jms_destinations: Vec<jms::Destination>,
     pub settlements: Vec<Settlement>,
     /// Its part of the connection's `transaction_bytes`.
     bytes: usize,
@@ -57,7 +60,7 @@ pub(crate) fn declare(Declaration { name, exclusive, auto_delete, arguments }: D
 impl Stomp {
     /// Runs twice for a frame that names a new `/temp-queue`, since the engine chooses that queue's name.
     pub(crate) fn send(&mut self, frame: Frame, session: &mut Session) -> Result<(), Refusal> {
-        let (destination, mut properties) = (Destination::parse(frame.need("destination")?)?, properties_of(&frame)?);
+        let (destination, mut properties) = (Destination::of(&frame, session)?, properties_of(&frame)?);
         if let Some(id) = frame.get("reply-to").filter(|to| to.starts_with(TEMP_QUEUE)) {
             properties.reply_to = self.reply_queue(id, session)?;
             if properties.reply_to.is_none() {
@@ -65,7 +68,18 @@ impl Stomp {
                 return Ok(());
             }
         }
+        let now_ms = self.epoch_ms + (session.now_us() / 1000).cast_signed();
+        if std::mem::replace(&mut self.prepared_us, session.now_us()) != session.now_us() {
+            self.prepared.clear();
+        }
         let (exchange, routing_key, routing) = match destination {
+            Destination::Jms(named) => {
+                properties.expiration = properties.expiration.or(expiration_of(&frame, now_ms)?);
+                let message =
+                    Message { properties: properties.encode(), body: frame.body.clone(), ..Message::default() };
+                let message = self.with_delay(message, &frame, now_ms, session)?;
+                return self.send_to_each(&named.all, &message, &frame, session);
+            }
             Destination::Queue(queue) => {
                 self.ensure_queue(&queue, &frame, session)?;
                 // The queue may be deleted just after the check. The client must then get an error, not a receipt.
@@ -75,6 +89,54 @@ impl Stomp {
             Destination::Exchange { name, key } => (name, key, Routing::Plain),
         };
         let message = Message { exchange, routing_key, properties: properties.encode(), body: frame.body.clone() };
+        let message = self.with_delay(message, &frame, now_ms, session)?;
+        self.publish(message, routing, &frame, session)
+    }
+
+    fn with_delay(
+        &mut self,
+        mut message: Message,
+        frame: &Frame,
+        now_ms: i64,
+        session: &mut Session,
+    ) -> Result<Message, Refusal> {
+        if frame.headers.iter().any(|(name, _)| jms::is_scheduling(name)) && jms::schedule(&mut message, now_ms)? {
+            self.prepared.scheduler(PUBLISH_CHANNEL, session);
+            self.awaited.push(PUBLISH_CHANNEL);
+        }
+        Ok(message)
+    }
+
+    /// The receipt goes with the last copy, and so covers all.
+    fn send_to_each(
+        &mut self,
+        all: &[jms::Destination],
+        message: &Message,
+        frame: &Frame,
+        session: &mut Session,
+    ) -> Result<(), Refusal> {
+        all.iter().for_each(|to| self.prepared.destination(to, PUBLISH_CHANNEL, session));
+        self.awaited.push(PUBLISH_CHANNEL);
+        if let Some(id) = frame.get("transaction") {
+            self.grow_transaction(id, size_of_val(all), session)?.jms_destinations.extend_from_slice(all);
+        }
+        let mut receipt = self.receipt.take();
+        for (at, to) in all.iter().enumerate() {
+            self.receipt = receipt.take_if(|_| at + 1 == all.len());
+            let routing = if to.kind == jms::Kind::Queue { Routing::Mandatory } else { Routing::Plain };
+            let copy = Message { exchange: to.exchange(), routing_key: to.name.clone(), ..message.clone() };
+            self.publish(copy, routing, frame, session)?;
+        }
+        Ok(())
+    }
+
+    fn publish(
+        &mut self,
+        message: Message,
+        routing: Routing,
+        frame: &Frame,
+        session: &mut Session,
+    ) -> Result<(), Refusal> {
         match frame.get("transaction") {
             // The receipt goes with the publish, so the next frame need not wait for the confirm.
             None => self.publisher.publish(message, routing, self.receipt.take(), session),
@@ -171,13 +233,15 @@ impl Stomp {
 
     /// Publishes come first: a crash before the acknowledgements then repeats a message, and loses none.
     pub(crate) fn commit(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
-        let Transaction { messages, queues, settlements, .. } = self.end_transaction(frame)?;
+        let Transaction { messages, queues, jms_destinations, settlements, .. } = self.end_transaction(frame)?;
         // An acknowledgement that cannot succeed fails the commit before anything is published.
         settlements.iter().try_for_each(|settlement| self.subscription_of(settlement).map(drop))?;
         session.send(COMMIT_CHANNEL, Method::TxSelect {});
         for declaration in queues.into_values() {
             session.call(COMMIT_CHANNEL, LinkCall::EnsureDeclared(declaration.into()));
         }
+        let mut prepared = jms::Prepared::default();
+        jms_destinations.iter().for_each(|to| prepared.destination(to, COMMIT_CHANNEL, session));
         for (message, routing) in messages {
             session.publish_with(COMMIT_CHANNEL, message, routing);
         }

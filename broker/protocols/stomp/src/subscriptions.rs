@@ -65,9 +65,13 @@ fn id_of(frame: &Frame) -> Result<&str, Refusal> {
     frame.need("id").or_else(|missing| frame.get("destination").ok_or(missing))
 }
 
+fn consumer_tag(id: &str) -> ShortStr {
+    ShortStr::truncated(&format!("T_{id}"))
+}
+
 /// An empty name stands for the queue that the channel has just declared.
 fn consume(queue: ShortStr, id: &str, mode: AckMode, arguments: FieldTable) -> Method {
-    let (consumer_tag, no_ack) = (ShortStr::truncated(&format!("T_{id}")), mode == AckMode::Auto);
+    let (consumer_tag, no_ack) = (consumer_tag(id), mode == AckMode::Auto);
     Method::BasicConsume { queue, consumer_tag, no_local: false, no_ack, exclusive: false, no_wait: false, arguments }
 }
 
@@ -91,7 +95,7 @@ impl Stomp {
 
     /// All calls are made at once. The channel carries them out in order, and drops the rest if one fails.
     pub(crate) fn subscribe(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
-        let (destination, id) = (Destination::parse(frame.need("destination")?)?, id_of(frame)?);
+        let (destination, id) = (Destination::of(frame, session)?, id_of(frame)?);
         if id.starts_with(TEMP_QUEUE) || self.subscriptions.values().any(|other| other.id == id) {
             return Err(invalid(format!("the subscription id {id:?} is in use or reserved")));
         }
@@ -108,6 +112,12 @@ impl Stomp {
         let (prefetch, arguments) = (frame.parsed("prefetch-count")?, consumer_arguments(frame)?);
         let channel = self.add_subscription(id, mode, matches!(destination, Destination::Exchange { .. }), session)?;
         let queue = match destination {
+            Destination::Jms(named) => {
+                session.set_prefetch(channel, frame.parsed("activemq.prefetchSize")?.or(prefetch).unwrap_or(0));
+                return self
+                    .jms_consumer(named, frame, consumer_tag(id), mode == AckMode::Auto, session)?
+                    .start(channel, session);
+            }
             Destination::ExistingQueue(queue) => queue,
             Destination::Queue(queue) => {
                 session.send(channel, declare(self.declaration(&queue, frame, session)?));
@@ -181,13 +191,15 @@ impl Stomp {
     pub(crate) fn unsubscribe(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
         let id = id_of(frame)?;
         let found = self.subscriptions.extract_if(.., |_, subscription| subscription.id == id).next();
+        self.continuation = self.durable_queue(frame, session)?.map(Continuation::DeleteQueue);
         // Spring's relay may end a subscription twice.
         let Some((channel, subscription)) = found else { return Ok(()) };
         session.close_channel(channel);
         self.awaited.push(channel);
         // As in RabbitMQ, the client deletes a durable subscription by repeating `durable` in `UNSUBSCRIBE`.
-        self.continuation =
-            (subscription.owns_queue && is_durable(frame)?).then_some(Continuation::DeleteQueue(subscription.queue));
+        if subscription.owns_queue && is_durable(frame)? {
+            self.continuation = Some(Continuation::DeleteQueue(subscription.queue));
+        }
         Ok(())
     }
 

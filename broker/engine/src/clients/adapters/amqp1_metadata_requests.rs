@@ -16,7 +16,7 @@ fn queue_named(vhost: &str, name: &ShortStr, cluster: &Cluster) -> Option<QueueI
     cluster.metadata()?.vhost(vhost)?.queues.get(name.as_str()).copied()
 }
 
-/// Turns [`LinkCall::EnsureQueue`] into a declare if the queue is missing.
+/// Turns [`LinkCall::EnsureQueue`] into a declare if the queue is missing, and other conditional calls likewise.
 pub(in crate::clients) fn declare_if_missing(call: Call, vhost: &str, cluster: &Cluster) -> Call {
     match call {
         Call::Link(LinkCall::EnsureQueue(name)) if queue_named(vhost, &name, cluster).is_none() => {
@@ -27,6 +27,9 @@ pub(in crate::clients) fn declare_if_missing(call: Call, vhost: &str, cluster: &
             let Declaration { name, exclusive, auto_delete, arguments } = *queue;
             Call::DeclareQueue { name, passive: false, durable: true, exclusive, auto_delete, arguments }
         }
+        Call::Link(LinkCall::Jms(ref asked)) => {
+            cluster.metadata().and_then(|meta| super::jms::needed_change(asked, vhost, meta)).unwrap_or(call)
+        }
         other => other,
     }
 }
@@ -34,7 +37,7 @@ pub(in crate::clients) fn declare_if_missing(call: Call, vhost: &str, cluster: &
 pub(in crate::clients) fn reply_to(call: LinkCall, gate: ClientGate<'_>, cluster: &Cluster) -> Result<Reply, Refusal> {
     let (vhost, meta) = (gate.vhost(), gate.meta);
     Ok(match call {
-        LinkCall::EnsureQueue(_) | LinkCall::EnsureDeclared(_) => Reply::Done,
+        LinkCall::EnsureQueue(_) | LinkCall::EnsureDeclared(_) | LinkCall::Jms(_) => Reply::Done,
         LinkCall::Browse(_) => return Err(Refusal::new(ReplyCode::InternalError, "only a queue has messages")),
         LinkCall::CheckExchange(name) => {
             gate.admit(Operation::Publish, Resource::Exchange(name.as_str()))?;

@@ -46,7 +46,7 @@ impl Connections {
     pub(crate) fn attach_adapter(&mut self, conn: ConnId, adapter: AdapterKind, listener: ListenerSettings, cx: &Cx) {
         let Some(client) = self.connected.get_mut(&conn) else { return };
         match adapter {
-            AdapterKind::Stomp => client.session.set_adapter(Box::<Stomp>::default(), listener),
+            AdapterKind::Stomp => client.session.set_adapter(Box::new(Stomp::new(cx.wall_ms, cx.now.0)), listener),
             AdapterKind::Mqtt(limits) => {
                 client.session.set_adapter(Box::new(Mqtt::new(limits, cx.wall_ms, cx.now.0)), listener);
             }

@@ -356,6 +356,7 @@ impl Connections {
                 stomp_server: behaviour.stomp_server,
             },
             reads_link_timeouts: behaviour.timeouts_cancel_consumers,
+            follows_activemq: cx.config.activemq_compatibility,
             external_user,
             anonymous_user,
             anonymous_password: cx.config.anonymous_password.clone(),

@@ -9,11 +9,13 @@ use holdfast_machines::ids::{RaftGroupId, SessionId};
 use holdfast_machines::meta::{MetaCommand, MetaReply};
 use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_session::adapter::amqp1_links::LinkCall;
+use holdfast_session::jms::JmsCall;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::convert_arguments_and_errors::refusal_of;
 use crate::clients::Clients;
 use crate::clients::adapters::amqp1_metadata_requests;
+use crate::clients::adapters::jms::scheduler;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow_control::next_get;
 use crate::clients::consumers::{link_credit, queue_browser, session_delivery};
@@ -152,6 +154,7 @@ impl Clients {
                 let queue = gate?.queue_of(&call)?;
                 self.consumer_context().browse(conn, channel, queue, browse, cluster)
             }
+            Call::Link(LinkCall::Jms(call)) => self.jms_call(ClientChannel { conn, channel }, *call, cluster, cx),
             Call::Link(call) => amqp1_metadata_requests::reply_to(call, gate?, cluster)
                 .map(|reply| self.connections.reply(conn, channel, reply, cx)),
             Call::Sync => {
@@ -176,6 +179,24 @@ impl Clients {
                 Ok(())
             }
         }
+    }
+
+    fn jms_call(&mut self, from: ClientChannel, call: JmsCall, cluster: &mut Cluster, cx: &Cx) -> Result<(), Refusal> {
+        let ClientChannel { conn, channel } = from;
+        let command = match call {
+            JmsCall::ClaimClientId(claim) => {
+                return self.jms_client_ids.claim(from, claim, &mut self.connections, cluster, cx);
+            }
+            JmsCall::EnsureScheduler => scheduler::declaration(self.connections.gate(conn, cluster, cx)?, cluster),
+            JmsCall::EnsureBound { .. } | JmsCall::DeleteIfChanged { .. } => None,
+        };
+        match command {
+            Some(command) => {
+                cluster.ask_metadata(command, Waiter::Call { conn, channel, continuation: Continuation::Done })
+            }
+            None => self.connections.reply(conn, channel, Reply::Done, cx),
+        }
+        Ok(())
     }
 
     /// Called when a queue's group has answered a call.
@@ -293,6 +314,9 @@ impl Clients {
         }
         let answer = match (continuation, reply) {
             (Continuation::Again(declaration), _) => return ask_to_declare(conn, channel, declaration, cluster),
+            (Continuation::JmsClientId, reply) => {
+                return self.jms_client_ids.answered(conn, reply, &mut self.connections, cluster, cx);
+            }
             (_, MetaReply::Refused { refusal }) => Reply::Failed(refusal_of(refusal)),
             (Continuation::Declare(declaration), MetaReply::QueueDeclared { queue, created }) => {
                 let exclusive = declaration.exclusive;

@@ -7,6 +7,7 @@
 use holdfast_access::Operation;
 use holdfast_amqp_codec::FieldTable;
 use holdfast_session::adapter::amqp1_links::LinkCall;
+use holdfast_session::jms::JmsCall;
 use holdfast_session::mqtt_engine_calls::MqttCall;
 use holdfast_session::{Call, Publish};
 
@@ -30,6 +31,8 @@ pub(in crate::clients) enum PermissionCheck<'a> {
     Publishes(&'a [Publish]),
     /// `amqp1_metadata_requests::reply_to`.
     Link(&'a LinkCall),
+    /// `scheduler::declaration`.
+    Scheduler,
     /// It depends on the MQTT session, so the adapter has the functions.
     Mqtt(&'a MqttCall),
 }
@@ -57,6 +60,13 @@ impl<'a> PermissionCheck<'a> {
             Call::CommitTx { publishes, .. } => Self::Publishes(publishes),
             Call::Link(call) => match call {
                 LinkCall::Browse(browse) => Self::Queue(Operation::Browse, browse.queue.as_str()),
+                LinkCall::Jms(call) => match **call {
+                    JmsCall::EnsureScheduler => Self::Scheduler,
+                    // The first two have become other calls if they change anything.
+                    JmsCall::EnsureBound { .. } | JmsCall::DeleteIfChanged { .. } | JmsCall::ClaimClientId(_) => {
+                        Self::Nothing
+                    }
+                },
                 LinkCall::EnsureQueue(_)
                 | LinkCall::EnsureDeclared(_)
                 | LinkCall::CheckExchange(_)

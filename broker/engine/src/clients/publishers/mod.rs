@@ -35,6 +35,7 @@ use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::amqp::routing_headers::{CcRoutingKeys, OVERHEAD_BYTES, detached, property_of};
+use crate::clients::adapters::jms::scheduler;
 use crate::clients::adapters::mqtt::stored_mark;
 use crate::clients::commands::firehose::Event;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
@@ -206,6 +207,7 @@ impl Publishers {
         };
         let mut found = self.found.take();
         route(permit, &publication, meta, &mut found).map_err(|error| refusal_of(error, vhost, exchange))?;
+        scheduler::divert(publish, headers.as_ref(), gate, &mut found)?;
         // A delayed message keeps its `BCC` header, because the keys in it are needed again after the delay.
         // For the same reason, a moved one loses its `CC` header.
         let is_delayed = || found.iter().any(|queue| meta.delayed_exchange(*queue).is_some());

@@ -4,11 +4,13 @@ use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::QueueId;
-use holdfast_machines::meta::{MetaCommand, MetaMachine, QueueType};
+use holdfast_machines::meta::{DEFAULT_DLQ, MetaCommand, MetaMachine, QueueType};
 use holdfast_machines::queue::QueueCommand;
+use holdfast_session::jms::DEFAULT_DLQ_ARGUMENT;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::convert_arguments_and_errors::{arguments_of, refusal_of};
+use crate::clients::adapters::jms;
 use crate::clients::gate::{ClientGate, PermittedQueue};
 use crate::clients::streams::refuse_for_stream;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};
@@ -93,6 +95,11 @@ pub(in crate::clients) fn generated_name(cx: &mut Cx) -> String {
 pub(in crate::clients) fn admit(name: &str, arguments: &FieldTable, gate: ClientGate<'_>) -> Result<(), Refusal> {
     gate.admit(Operation::Declare, Resource::Queue(name))?;
     let is_there = gate.meta.vhost(gate.vhost()).is_some_and(|it| it.queues.contains_key(name));
+    if !is_there && name != DEFAULT_DLQ && arguments.get(DEFAULT_DLQ_ARGUMENT) == Some(FieldValue::Bool(true)) {
+        jms::check_version("ActiveMQ's conventions", gate.meta)?;
+        gate.admit(Operation::RouteFrom, Resource::Queue(name))?;
+        gate.admit(Operation::Publish, Resource::RoutingKey { exchange: "", key: DEFAULT_DLQ.as_bytes() })?;
+    }
     let dead_letters = if is_there { None } else { arguments.get("x-dead-letter-exchange") };
     if let Some(exchange) = dead_letters.as_ref().and_then(FieldValue::as_text) {
         // Check these permissions now, because dead letters are published without a check.

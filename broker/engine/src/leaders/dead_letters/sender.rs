@@ -57,6 +57,12 @@ impl DeadLetterPublisher<'_> {
         let Route { message, targets, replies, drops_refused, passes_limits } =
             match self.leaders.route_outcome_of(group, letter, self.cluster, self.cx)? {
                 RouteOutcome::To(route) => route,
+                RouteOutcome::AwaitsQueue => {
+                    if !is_parked {
+                        self.leaders.dead_letters.groups.entry(group).or_default().stuck.insert(number, metadata);
+                    }
+                    return Ok(false);
+                }
                 RouteOutcome::Unroutable(why) => {
                     if !is_parked {
                         self.record_stuck(group, number, &why);

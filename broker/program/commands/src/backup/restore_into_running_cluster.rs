@@ -22,8 +22,14 @@ use crate::cluster_client::{ClusterArgs, small_runtime};
 use crate::offset_gap_option::OffsetGapArgs;
 
 /// With these, the copy of a single queue would empty itself, and send old dead letters to the queues in use.
-const NOT_FOR_A_COPY: [&str; 5] =
-    ["x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-dead-letter-strategy"];
+const NOT_FOR_A_COPY: [&str; 6] = [
+    "x-expires",
+    "x-message-ttl",
+    "x-dead-letter-exchange",
+    "x-dead-letter-routing-key",
+    "x-dead-letter-strategy",
+    "x-activemq-dlq",
+];
 
 /// Arguments of both commands.
 #[derive(Debug, Args)]

@@ -87,6 +87,7 @@ impl Layout {
             let tls = ca.issue(&member.name, &hosts)?;
             let mut config = member.config(tls, &cluster_id, args.workers, definitions.take());
             config.rabbitmq_compatibility = args.rabbitmq_compatibility.unwrap_or_default();
+            config.activemq_compatibility = args.activemq_compatibility.then_some(true);
             mqtt_stomp_listeners::add_to(&mut config, &member.listeners);
             (config.archive, config.source) = (archives.own.clone(), source.take());
             let anonymous_user = args.listen.is_loopback().then(|| "guest".to_owned());
@@ -167,6 +168,7 @@ impl MemberPlan {
             shovels: Some(ShovelsConfig { allow: LOOPBACK.map(Into::into).into(), ..ShovelsConfig::default() }),
             peer_compression: None,
             rabbitmq_compatibility: Default::default(),
+            activemq_compatibility: None,
             advertise: Advertise { peer: self.peer.to_string(), ..Advertise::default() },
             tls,
             limits: Limits {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use clap::Args;
 use holdfast_server::config::shovel_allowlists::ShovelsConfig;
-use holdfast_server::config::{RabbitmqCompatibility, rabbitmq_compatibility};
+use holdfast_server::config::{RabbitmqCompatibility, activemq_compatibility, rabbitmq_compatibility};
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;
 
@@ -53,6 +53,9 @@ pub struct DevArgs {
     /// The RabbitMQ version to imitate: 3.13 or 4.3.
     #[arg(long, value_name = "VERSION", env = rabbitmq_compatibility::VARIABLE)]
     pub rabbitmq_compatibility: Option<RabbitmqCompatibility>,
+    /// Apply ActiveMQ's conventions, such as ActiveMQ.DLQ and virtual topics, to AMQP 1.0 and STOMP clients.
+    #[arg(long, env = activemq_compatibility::VARIABLE)]
+    pub activemq_compatibility: bool,
     #[command(flatten)]
     archives: ArchiveArgs,
 }

@@ -191,6 +191,7 @@ impl Supervisor {
         command.env_remove("HOLDFAST_MEMBER").env_remove("HOLDFAST_ZONE");
         // The file has its value, unless the flag has overridden it.
         command.env_remove(holdfast_server::config::rabbitmq_compatibility::VARIABLE);
+        command.env_remove(holdfast_server::config::activemq_compatibility::VARIABLE);
         command.stdin(Stdio::null()).stdout(Stdio::inherit()).stderr(Stdio::piped());
         // A process group of its own: Ctrl-C only reaches this process, which then stops the members in order.
         command.process_group(0);

@@ -35,7 +35,7 @@ use holdfast_server::config::listeners::ListenerConfig;
 use holdfast_server::config::shovel_allowlists::ShovelsConfig;
 use holdfast_server::config::{
     Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, RabbitmqCompatibility,
-    authentication, rabbitmq_compatibility,
+    activemq_compatibility, authentication, rabbitmq_compatibility,
 };
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::memory_limit_bytes;
@@ -96,6 +96,9 @@ pub struct SingleArgs {
     /// The RabbitMQ version to imitate: 3.13 or 4.3.
     #[arg(long, value_name = "VERSION", env = rabbitmq_compatibility::VARIABLE)]
     rabbitmq_compatibility: Option<RabbitmqCompatibility>,
+    /// Apply ActiveMQ's conventions, such as ActiveMQ.DLQ and virtual topics, to AMQP 1.0 and STOMP clients.
+    #[arg(long, env = activemq_compatibility::VARIABLE)]
+    activemq_compatibility: bool,
     #[command(flatten)]
     kafka: kafka_listener::KafkaArgs,
 }
@@ -216,6 +219,7 @@ fn config(args: &SingleArgs, settings: &Settings, volume: &Volume, console_warni
         shovels: None,
         peer_compression: None,
         rabbitmq_compatibility: args.rabbitmq_compatibility.unwrap_or_default(),
+        activemq_compatibility: args.activemq_compatibility.then_some(true),
         advertise: Advertise { peer: PEER_ADDRESS.into(), ..Advertise::default() },
         tls: volume.tls_files(),
         limits: Limits {

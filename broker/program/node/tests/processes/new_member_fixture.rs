@@ -92,6 +92,7 @@ impl NewMembers {
                 shovels: None,
                 peer_compression: None,
                 rabbitmq_compatibility: Default::default(),
+                activemq_compatibility: None,
                 advertise: Advertise { peer: peer.to_string(), ..Advertise::default() },
                 tls: ca.issue(&name, &["127.0.0.1", "localhost"]).unwrap(),
                 limits: Limits { journal_segment_mib: 16, ..Limits::default() },

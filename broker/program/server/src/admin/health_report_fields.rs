@@ -30,6 +30,7 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             "peerCompression",
             holdfast_admin::OFFSET_GAP_FEATURE,
             "rabbitmqCompatibility",
+            "activemqCompatibility",
             "maxCleanSessionBytes",
             "maxOfflineMessages",
             "maxOfflineBytes",

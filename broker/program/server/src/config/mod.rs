@@ -11,6 +11,7 @@
 //! tls: {ca: /etc/holdfast/tls/ca.crt, cert: /etc/holdfast/tls/tls.crt, key: /etc/holdfast/tls/tls.key}
 //! ```
 
+pub mod activemq_compatibility;
 pub mod archive;
 pub mod audit;
 pub mod authentication;
@@ -108,6 +109,9 @@ pub struct Config {
     /// If this is unset, the key is not written, since earlier releases refuse it.
     #[serde(default, with = "rabbitmq_compatibility", skip_serializing_if = "RabbitmqCompatibility::is_unset")]
     pub rabbitmq_compatibility: RabbitmqCompatibility,
+    /// If this is `None`, the key is not written, since earlier releases refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activemq_compatibility: Option<bool>,
     #[serde(deserialize_with = "section")]
     pub tls: TlsFiles,
     #[serde(default, deserialize_with = "section")]
@@ -487,6 +491,8 @@ impl Config {
         config.peer_compression = peer_compression_env::of_variable(environment)?.or(config.peer_compression);
         config.rabbitmq_compatibility =
             rabbitmq_compatibility::of_variable(environment)?.unwrap_or(config.rabbitmq_compatibility);
+        config.activemq_compatibility =
+            activemq_compatibility::of_variable(environment)?.or(config.activemq_compatibility);
         config.add_kafka_topics_of(environment)?;
         config.add_proxies_of(environment)?;
         config.add_queue_limit_of(environment)?;
@@ -676,6 +682,7 @@ fn every_key() -> Value {
     let config = Config {
         peer_compression: Some(Compression::None),
         rabbitmq_compatibility: RabbitmqCompatibility::V4_3,
+        activemq_compatibility: Some(true),
         member: MemberConfig::default(),
         data_dir: PathBuf::new(),
         cluster_id: None,

@@ -14,7 +14,8 @@ use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::logging;
 
 /// With all keys below them.
-const LIVE_KEYS: [&str; 12] = [
+const LIVE_KEYS: [&str; 13] = [
+    "activemqCompatibility",
     "audit",
     "avoidSlowMembers",
     "clients.kafkaTopics",
@@ -99,6 +100,7 @@ mod tests {
             ("", "", ""),
             ("logLevel: debug", "logLevel", ""),
             ("rabbitmqCompatibility: 4.3", "rabbitmqCompatibility", ""),
+            ("activemqCompatibility: true", "activemqCompatibility", ""),
             ("audit: {level: All}", "audit.level", ""),
             ("clients: {kafkaTopics: {partitions: 3}}", "clients.kafkaTopics.partitions", ""),
             ("clients: {anonymousUser: a}", "", "clients.anonymousUser"),

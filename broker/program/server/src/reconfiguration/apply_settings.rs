@@ -100,6 +100,7 @@ pub fn engine_config(config: &Config, memory_limit: Option<u64>) -> LiveConfig {
         budgets: Budgets { connections: max_clients(limits.connections), ..budgets },
         compression: config.peer_compression.unwrap_or_default(),
         rabbitmq_compatibility: config.rabbitmq_compatibility,
+        activemq_compatibility: config.activemq_compatibility.unwrap_or_default(),
         topic_defaults: config.topic_defaults(),
         cache_bytes: MemberConfig::default().replication.cache_bytes.min(eighth),
         copy_bytes_per_second: limits.copy_mib_per_second << 20,

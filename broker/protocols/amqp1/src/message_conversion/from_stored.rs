@@ -6,6 +6,7 @@ use holdfast_amqp_codec::{BasicProperties, FieldValue, ShortStr};
 use holdfast_session::adapter::Message;
 use holdfast_session::amqp1_preserved_fields::ORIGIN_HEADER;
 
+use super::delivery_times::without_expiry;
 use super::{CORRELATION_ID, ENCODED, MESSAGE_ID, REPLY_TOPIC, Sections, bytes_of, is_brokers};
 use crate::address::{TOPICS, encoded, of_queue};
 use crate::codec::{Kind, OutValue};
@@ -152,7 +153,12 @@ impl Stored<'_> {
 
     /// Puts the stored body back between the publisher's own sections.
     fn write_original(&self, origin: &Sections, out: &mut Vec<u8>) {
-        out.extend_from_slice(bytes_of(origin.properties));
+        // A dead letter has lost its TTL, and must not expire again in the client.
+        if self.view.expiration.is_none() && self.header(DEATHS).is_some() && origin.is_from_jms() {
+            out.extend(without_expiry(origin.properties));
+        } else {
+            out.extend_from_slice(bytes_of(origin.properties));
+        }
         out.extend_from_slice(bytes_of(origin.application));
         if origin.data().is_some() {
             let (constructor, size) = (origin.first.constructor(), (self.message.body.len() as u32).to_be_bytes());

@@ -10,11 +10,11 @@
 //!                                               └───────────── bare message ─────────────────┘
 //! ```
 //!
-//! `to_stored` and `from_stored` hold the two directions. `reject_scheduled_delivery` refuses delayed delivery, and `to_plain_text` shows a body
+//! `to_stored` and `from_stored` hold the two directions. `delivery_times` handles delays, and `to_plain_text` shows a body
 //! that is a string to other protocols.
 
+mod delivery_times;
 mod from_stored;
-mod reject_scheduled_delivery;
 #[cfg(test)]
 mod tests;
 mod to_plain_text;
@@ -24,8 +24,8 @@ use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::Refusal;
 
 use crate::codec::{Kind, MAX_DEPTH, Value};
+pub(crate) use delivery_times::{TimedMessage, delivery_time_ms};
 pub(crate) use from_stored::encode;
-pub(crate) use reject_scheduled_delivery::delivery_time_ms;
 pub use to_plain_text::{plain_text, text_properties};
 pub(crate) use to_stored::{field_of, table_of};
 

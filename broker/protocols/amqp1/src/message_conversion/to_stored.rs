@@ -95,7 +95,7 @@ fn stored_reply_to(reply_to: Value, headers: &mut Headers) -> Option<ShortStr> {
 
 impl Sections<'_> {
     /// `None` if the stored form alone gives the same bytes again.
-    fn origin(&self) -> Option<FieldValue> {
+    pub(super) fn origin(&self) -> Option<FieldValue> {
         let constructor = self.data().map_or(&[][..], |_| self.first.constructor());
         // A size of 0 in the publisher's encoding keeps the origin a well-formed message.
         let size: &[u8] = match constructor.last() {

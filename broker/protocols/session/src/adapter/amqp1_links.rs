@@ -28,6 +28,8 @@ pub enum LinkCall {
     Bindings { destination: ShortStr, is_queue: bool },
     /// → [`Reply::Browsed`].
     Browse(Box<Browse>),
+    /// See [`crate::jms`].
+    Jms(Box<crate::jms::JmsCall>),
 }
 
 /// Asks for the next ready messages of a queue, which stay there.
@@ -144,6 +146,9 @@ impl Channel {
     pub(crate) fn link_input(&mut self, input: LinkInput, shared: &mut Shared) -> Result<(), AmqpError> {
         match input {
             LinkInput::Call(call) => self.call(Call::Link(call), PendingResponse::Link, false, MethodId::NONE, shared),
+            LinkInput::Credit(credit) if self.consumers.len() > 1 || self.shared_credit.is_some() => {
+                self.share_credit(credit, shared)?
+            }
             LinkInput::Credit(credit) => {
                 shared.out.request(Request::Credit { channel: self.id, consumer: self.last_consumer, credit })
             }
@@ -170,7 +175,9 @@ impl Connection {
 
     /// The consumer has got all that its queue had for it, and has no credit left.
     pub fn drained(&mut self, channel: ChannelId) {
-        if !self.has_failed(channel) {
+        if !self.has_failed(channel)
+            && self.channels.get_mut(&channel.number).is_none_or(|open| open.consumer_drained(&mut self.shared))
+        {
             self.shared.notify_link(channel.number, LinkEvent::Drained);
         }
     }
