@@ -1,0 +1,1 @@
+"""JMS cases that real ActiveMQ judges too."""

@@ -1,0 +1,24 @@
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev.holdfast</groupId>
+  <artifactId>jms-tests</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-client</artifactId><version>${activemq}</version></dependency>
+  </dependencies>
+  <profiles>
+    <profile><id>5.15</id><properties><activemq>5.15.16</activemq></properties></profile>
+    <profile><id>5.18</id><properties><activemq>5.18.7</activemq></properties></profile>
+    <profile>
+      <id>6</id>
+      <properties><activemq>6.1.8</activemq></properties>
+      <dependencies>
+        <dependency><groupId>org.apache.qpid</groupId><artifactId>qpid-jms-client</artifactId><version>2.9.0</version></dependency>
+        <dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-broker</artifactId><version>${activemq}</version></dependency>
+        <dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-amqp</artifactId><version>${activemq}</version></dependency>
+        <dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-stomp</artifactId><version>${activemq}</version></dependency>
+        <dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-kahadb-store</artifactId><version>${activemq}</version></dependency>
+      </dependencies>
+    </profile>
+  </profiles>
+</project>
