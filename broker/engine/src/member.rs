@@ -314,6 +314,7 @@ impl Member {
             );
             any |= self.cluster.send_metadata_requests(&mut self.cx);
             any |= self.take_to_self();
+            any |= self.leaders.run_searches(&mut self.cluster, &mut self.cx);
             if self.leaders.run_transient(&mut self.cluster, &mut self.cx) {
                 any = true;
                 self.shovels.group_applied(self.cluster.local.transient_group());
@@ -380,6 +381,7 @@ impl Member {
             self.leaders.tick_dead_letters(&self.cx);
             self.publisher().tick_closing_sessions();
             self.leaders.tick_deadlines(&mut self.cluster, &mut self.cx);
+            self.leaders.tick_searches(&self.cluster, &mut self.cx);
             self.leaders.tick_repacking(&self.cluster, &mut self.cx);
             self.leaders.tick_packing(&mut self.cluster, &mut self.cx);
             clean(&mut self.leaders, &mut self.cluster, &mut self.cx);

@@ -172,6 +172,18 @@ mutations! {
     GroupOvertaken,
     /// Two consumers have unacknowledged messages of one message group.
     GroupShared,
+    /// A consumer with a selector misses a message that returns to a part of the queue that was searched.
+    ReturnNotRescanned,
+    /// The search for selected messages has one position for all priorities.
+    PriorityNotRescanned,
+    /// The waiting messages of a JMS group go to nobody after its consumer has ended.
+    FreedGroupNotRescanned,
+    /// A JMS group does not stay with its consumer.
+    JmsGroupSplit,
+    /// A new leader does not search for selected messages until the queue changes.
+    SearchNotTakenOver,
+    /// The drain of a consumer with a selector ends before the queue was searched.
+    DrainedBeforeSearch,
     /// A returned message is delivered again at once, although its queue delays returned messages.
     RetriedAtOnce,
     /// A queue with deduplication stores duplicates.
@@ -422,7 +434,7 @@ impl Mutation {
             Self::RepairedWithHoles => Profile::Rot,
             Self::ReceiptTooEarly | Self::PacketIdsForgotten => Profile::Dialects,
             Self::ExchangeStoredTwice | Self::ExchangesConfused | Self::PacketIdsRecovered => Profile::Dialects,
-            Self::DrainedTooEarly | Self::LateReleaseCounted => Profile::Amqp1,
+            Self::DrainedTooEarly | Self::DrainedBeforeSearch | Self::LateReleaseCounted => Profile::Amqp1,
             Self::DeadLetterTwice => Profile::Fault(32),
             Self::OwnClockTrusted => Profile::Fault(24),
             Self::LeaseNotRenewed => Profile::Fault(3),
@@ -443,6 +455,11 @@ impl Mutation {
             | Self::SecondActive
             | Self::GroupOvertaken
             | Self::GroupShared
+            | Self::ReturnNotRescanned
+            | Self::PriorityNotRescanned
+            | Self::FreedGroupNotRescanned
+            | Self::JmsGroupSplit
+            | Self::SearchNotTakenOver
             | Self::RetriedAtOnce
             | Self::DuplicateStored
             | Self::DelayIgnored

@@ -26,6 +26,7 @@ use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientsReport, ExchangeDetail, GlobalParametersReport, ImportedObject,
     ManagementAction, ManagementReply, PermissionRecord, Vhosts, access_reports, kafka_acls,
 };
+use crate::amqp::convert_arguments_and_errors::table_of;
 use crate::api::refused;
 use crate::clients::topology::declare_limits::{
     charged, check_capacity_for_binding, check_capacity_for_exchange, check_capacity_for_queue,
@@ -520,6 +521,7 @@ pub(super) fn declaration(
         ImportedObject::Binding(binding) => {
             let present = known.bindings.get(&binding.destination);
             let binding = as_declared(binding, |from| present?.range::<Binding, _>(from..).next());
+            meta.check_binding_filter(&vhost, &binding).map_err(|refusal| bad(refusal.text))?;
             MetaCommand::Bind { vhost, binding, session }
         }
     })
@@ -558,12 +560,14 @@ fn route(
     metadata: Option<&MetaMachine>,
 ) -> Result<Vec<String>, AdminError> {
     let Some(meta) = metadata else { return Ok(Vec::new()) };
+    let properties = holdfast_amqp_codec::Properties::default().with_headers(Some(&table_of(headers)));
     let publication = Publication {
         vhost,
         exchange,
         routing_keys: &[routing_key.as_bytes()],
         headers: &|| headers.clone(),
         property: &|_| None,
+        candidate: holdfast_machines::Candidate::of(&properties),
         draw: 0,
         by_broker: true,
     };

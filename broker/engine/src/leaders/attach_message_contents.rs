@@ -72,6 +72,11 @@ impl Leaders {
             QueueEffect::Reply { reply: QueueReply::Stats { .. } | QueueReply::Counted { .. }, .. } => {
                 Some(GatewayEffect { effect, content: self.pending_dead_letters(group, cluster, cx), copies: 0 })
             }
+            QueueEffect::Reply { reply: QueueReply::Page { .. }, .. }
+                if group == cluster.local.transient_group() && !self.searches.admit_page(&effect, cx.now) =>
+            {
+                None
+            }
             QueueEffect::Reply { boot, seq, ref reply } => {
                 let page = match reply {
                     QueueReply::Retained { search } => self.retained_page(group, search, cluster, cx).map(Some),

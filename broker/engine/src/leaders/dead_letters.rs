@@ -589,6 +589,7 @@ fn routes_of(
         routing_keys: &keys,
         headers: &|| arguments_of(headers),
         property: &|name| property_of(&properties, name),
+        candidate: holdfast_machines::Candidate::of(&properties),
         draw,
         by_broker: true,
     };

@@ -18,6 +18,7 @@ use crate::cx::Cx;
 use crate::io::payload_reads::{PayloadReadJob, PayloadsRead};
 use crate::io::{Output, Severity};
 use crate::leaders::Leaders;
+use crate::leaders::assignments::SearchedQueue;
 use crate::leaders::head_timestamps::Head;
 use crate::leaders::message_peek::Peek;
 use crate::leaders::oldest_message_age::OldMessage;
@@ -59,6 +60,8 @@ pub(crate) enum DeferredRequest {
     Pack { group: RaftGroupId },
     /// The repacking of the group's sparse entries.
     Repack { group: RaftGroupId },
+    /// The search for messages that consumers select.
+    Search(SearchedQueue),
 }
 
 /// Who waits for a reading. Each asker has at most one.
@@ -72,6 +75,7 @@ enum ReadRequester {
     Peek(MemberId, u64),
     Arrival(QueueId),
     Head(QueueId),
+    Search(QueueId),
 }
 
 impl DeferredRequest {
@@ -85,6 +89,7 @@ impl DeferredRequest {
             Self::Peek { peek, .. } => ReadRequester::Peek(peek.from, peek.number),
             Self::Arrival(old) => ReadRequester::Arrival(old.queue),
             Self::Head(head) => ReadRequester::Head(head.queue),
+            Self::Search(searched) => ReadRequester::Search(searched.queue),
         }
     }
 
@@ -96,6 +101,7 @@ impl DeferredRequest {
             | Self::Pack { group }
             | Self::Repack { group }
             | Self::Peek { group, .. }
+            | Self::Search(SearchedQueue { group, .. })
             | Self::Head(Head { group, .. })
             | Self::Arrival(OldMessage { group, .. }) => *group,
         }
@@ -277,6 +283,7 @@ impl Leaders {
             DeferredRequest::Repack { group } => self.sparse_entries_read(group, cluster, cx),
             DeferredRequest::Peek { peek, .. } => self.peek_messages(peek, cluster, cx),
             DeferredRequest::Head(head) => self.head_read(head, cluster, cx),
+            DeferredRequest::Search(searched) => self.search_read(searched, cluster, cx),
             DeferredRequest::Arrival(old) => self.look_up_arrival(old, cluster, cx),
         }
     }

@@ -16,6 +16,7 @@
 //! | `send_confirms_and_deliveries`, `attach_message_contents` | send the effects of entries to the gateways, with their messages |
 //! | `delivery_by_reference` | leaves out the messages that a gateway has in its own replica |
 //! | `min_in_sync_replicas` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
+//! | `assignments` | searches queues for the messages that consumers select |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `expiry_timers` | entries that let messages and queues expire while nothing else happens |
 //! | `stream_entry_merging` | the rules of streams; packs their chunks |
@@ -33,6 +34,7 @@
 //! | `transient_queues`, `transient_exchange_cleanup` | queues without Raft; exchanges that end when all members are down |
 
 mod announce_and_resend;
+mod assignments;
 pub(crate) mod attach_message_contents;
 mod chosen_offset_gap;
 mod cross_queue_batching;
@@ -92,6 +94,7 @@ pub(crate) struct Leaders {
     deadlines: Deadlines,
     fallback_clocks: FallbackClocks,
     reads: Reads,
+    searches: assignments::Searches,
     arrivals: ArrivalTimes,
     heads: HeadTimestamps,
     history: StatsHistory,

@@ -256,9 +256,9 @@ impl Leaders {
         })
     }
 
-    /// When the entries that wait must be proposed.
+    /// When the entries that wait must be proposed, or searches go on.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.linger.until()
+        self.linger.until().into_iter().chain(self.searches.next_deadline()).min()
     }
 
     fn propose_entry(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
@@ -336,6 +336,7 @@ impl Leaders {
         cluster.leaders.stop_leading(group);
         self.leaderships.no_longer(group);
         self.deadlines.forget(group);
+        self.searches.forget(group);
         self.repacking.forget(group);
         self.packing.forget(group);
         self.fallback_clocks.forget(group);
@@ -531,6 +532,7 @@ impl Leaders {
         self.copies.stop_leading(group);
         cluster.effect_barrier.forget(group);
         self.reads.forget(group);
+        self.searches.forget(group);
         self.follower_packs.forget(group);
         self.repacking.forget(group);
         self.packing.forget(group);
@@ -586,6 +588,7 @@ impl Leaders {
     pub(crate) fn take_over_work(&mut self, group: RaftGroupId, cluster: &Cluster) {
         self.watch_deadline(group, cluster);
         self.take_over_packing(group, cluster);
+        self.take_over_searches(group, cluster);
         if self.queue_machine(group, cluster).is_some_and(|machine| machine.dead_letter_count() > 0) {
             self.dead_letters.schedule_check(group);
         }

@@ -11,6 +11,7 @@ use crate::cluster::network::loopback::{AppliedEffect, ToSelf};
 use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
 use crate::cx::Cx;
 use crate::leaders::Leaders;
+use crate::leaders::assignments::SearchedQueue;
 
 impl Leaders {
     /// Sends an effect of the entry at `index` to its gateway. Some effects are for the leader itself.
@@ -31,6 +32,7 @@ impl Leaders {
                     self.pack_due(group, queue, cluster, cx);
                     super::topic_compaction::clean(self, cluster, cx);
                 }
+                QueueEffect::AssignmentDue { queue } => self.searches.wake(SearchedQueue { group, queue }),
                 QueueEffect::DeadLetters { .. } => self.dead_letters.schedule_check(group),
                 QueueEffect::Deadline { at_ms } => self.deadlines.record(group, at_ms),
                 _ => {}

@@ -227,6 +227,10 @@ impl ProtocolAdapter for Amqp1 {
         }
     }
 
+    fn no_local_id(&self) -> Option<&str> {
+        Some(&self.container)
+    }
+
     fn nacks(&self, channel: u16, publish: Option<u64>) -> bool {
         publish.is_none_or(|number| self.inbound.get(&channel).is_some_and(|link| link.is_unsettled(number)))
     }
@@ -324,7 +328,8 @@ impl ProtocolAdapter for Amqp1 {
     }
 
     fn lasting_bytes(&self) -> usize {
-        self.inbound.values().map(|it| it.lasting_bytes()).sum()
+        let selectors = self.outbound.values().filter_map(|link| link.selector()).map(|it| it.memory_bytes());
+        self.inbound.values().map(|it| it.lasting_bytes()).chain(selectors).sum()
     }
 
     fn deadline_us(&self) -> Option<u64> {

@@ -8,10 +8,11 @@ use holdfast_session::{Refusal, Reply};
 
 use crate::address::{Address, MANAGEMENT, encoded, of_queue, short};
 use crate::codec::{Kind, OutValue, Value};
-use crate::error::{invalid, no_queue, required, unsupported};
+use crate::error::{invalid, no_queue, required};
 use crate::link_lifecycle::{Attach, OwnedQueue, declare_temporary, delete_queue, is_topic};
 use crate::message_conversion::field_of;
 use crate::outbound_links::Feed;
+use crate::source_filters::{FilterKind, Filters};
 
 /// A source while its link is being attached.
 #[derive(Debug)]
@@ -64,29 +65,6 @@ fn subscription_queue(link: &str, container: &str, is_durable: bool) -> Result<S
     short(&format!("jms-{}:{client}:{name}", if is_durable { "durable" } else { "shared" }))
 }
 
-/// The arguments of a stream's consumer. Any other filter is refused, since the client would get unwanted messages.
-fn stream_arguments(filters: Value) -> Result<Vec<(&'static str, FieldValue)>, Refusal> {
-    let argument = |(key, filter): (Value, Value)| {
-        // The descriptor says what a filter is, and the key is only a label (§3.5.8). It counts if there is no symbol.
-        let name = filter.descriptor().text().or(key.text()).unwrap_or_default();
-        let argument = match name {
-            "rabbitmq:stream-offset-spec" => "x-stream-offset",
-            "rabbitmq:stream-filter" => "x-stream-filter",
-            "rabbitmq:stream-match-unfiltered" => "x-stream-match-unfiltered",
-            _ if name.contains("selector") => return Err(unsupported("selectors", "use separate queues or topics")),
-            _ if name.contains("no-local") => return Err(unsupported("noLocal subscriptions", "filter in the client")),
-            _ => {
-                return Err(unsupported(
-                    &format!("filters such as {name:?}"),
-                    "streams have offsets and filter values",
-                ));
-            }
-        };
-        Ok((argument, required(name, field_of(filter))?))
-    };
-    filters.entries().filter(|(_, filter)| filter.raw.len() > 1 || !filter.is_null()).map(argument).collect()
-}
-
 /// ActiveMQ writes `>` for the remaining words of a topic.
 fn pattern_of(key: ShortStr) -> ShortStr {
     let start = key.as_str().strip_suffix('>').filter(|start| start.is_empty() || start.ends_with('.'));
@@ -97,8 +75,9 @@ impl Source {
     /// Makes no call if it fails.
     pub fn prepare(attach: Attach, container: &str, channel: u16, session: &mut Session) -> Result<Self, Refusal> {
         let [address, durable, expiry, _, dynamic, _, _, filters, _, _, capabilities] = attach.source.fields();
-        // Unsupported filters are refused before anything is declared.
-        stream_arguments(filters)?;
+        // Wrong filters are refused before anything is declared.
+        let filters = Filters::read(filters)?;
+        filters.parsed_selector()?;
         let (is_durable, is_shared) = (durable.uint() > Some(0) && expiry.has("never"), capabilities.has("shared"));
         let wanted = match address.text() {
             _ if attach.source.is_null() => RequestedSource::Known(subscription_queue(attach.name, container, true)?),
@@ -116,7 +95,8 @@ impl Source {
                 }
                 Address::Exchange { name, key } => {
                     let key = key.ok_or_else(|| invalid("a source needs a binding key: /exchange/NAME/KEY"))?;
-                    let topic = ListedBinding { source: name, key: pattern_of(key), arguments: FieldTable::default() };
+                    let arguments = filters.binding_arguments((is_durable || is_shared).then_some(container));
+                    let topic = ListedBinding { source: name, key: pattern_of(key), arguments };
                     if is_durable || is_shared {
                         let queue = subscription_queue(attach.name, container, is_durable)?;
                         RequestedSource::Subscription(Subscription { queue, topic, is_durable, is_shared })
@@ -146,7 +126,7 @@ fn bind(queue: &ShortStr, topic: &ListedBinding, channel: u16, session: &mut Ses
 impl Subscription {
     /// Makes sure of its queue and its binding. `facts` and `bound` are what exists under its name.
     fn establish(&self, facts: Option<&QueueAttributes>, bound: &[ListedBinding], channel: u16, session: &mut Session) {
-        // In JMS, another topic under the same name makes a new subscription.
+        // In JMS, another topic or filter under the same name makes a new subscription.
         let is_replaced = !bound.is_empty() && !bound.contains(&self.topic);
         if is_replaced {
             delete_queue(channel, self.queue.clone(), true, session);
@@ -180,6 +160,7 @@ impl RequestedSource {
         session: &mut Session,
     ) -> Result<Ready, Refusal> {
         let [_, _, _, _, _, _, mode, filters] = attach.source.fields();
+        let filters = Filters::read(filters)?;
         let (mut feed, mut address) = (Feed::Queue, None);
         let queue = match (self, replies) {
             (Self::Queue(queue), [.., Reply::Queue(Some(facts))]) => {
@@ -190,7 +171,11 @@ impl RequestedSource {
                     session
                         .call(channel, LinkCall::Browse(Browse { queue: queue.clone(), after: None, count: 0 }.into()));
                     return Ok(Ready {
-                        feed: Feed::Browser { queue: queue.clone(), after: None },
+                        feed: Feed::Browser {
+                            queue: queue.clone(),
+                            after: None,
+                            selector: filters.parsed_selector()?.map(Box::new),
+                        },
                         address: of_queue(queue),
                     });
                 }
@@ -216,9 +201,11 @@ impl RequestedSource {
             (Self::Queue(queue) | Self::Known(queue), _) => return Err(no_queue(queue, session.vhost())),
             _ => return Err(Refusal::new(ReplyCode::InternalError, "the replies do not fit the source")),
         };
-        let mut arguments = Vec::new();
+        // The selector of a subscription is in its binding.
+        let reads_queue = matches!(self, Self::Queue(_) | Self::Temporary(None));
+        let mut arguments = Vec::from_iter(filters.selector_argument().filter(|_| reads_queue));
         if feed == Feed::Stream {
-            arguments = stream_arguments(filters)?;
+            arguments.extend(filters.stream_arguments);
             // A stream's consumer must have a prefetch. The link's credit is the real limit.
             session.set_prefetch(channel, u16::MAX);
         } else {
@@ -244,7 +231,11 @@ impl RequestedSource {
 /// The client's source, with the address of a dynamic node, and without filters that are not applied.
 pub(crate) fn in_place(attach: Attach, ready: &Ready) -> Vec<u8> {
     let given: [Value; 11] = attach.source.fields();
-    let [named, _, _, _, dynamic, ..] = given;
+    let [named, _, _, _, dynamic, _, _, wanted, ..] = given;
+    let of_jms = wanted
+        .entries()
+        .filter(|(key, it)| matches!(FilterKind::of(*key, *it), Ok(FilterKind::Selector | FilterKind::NoLocal)));
+    let of_jms: Vec<OutValue> = of_jms.flat_map(|(key, filter)| [key.raw, filter.raw].map(OutValue::Raw)).collect();
     let mut fields = given.map(|it| OutValue::Raw(it.raw));
     let [address, _, _, _, _, node_properties, _, filters, ..] = &mut fields;
     *node_properties = OutValue::Null;
@@ -252,7 +243,7 @@ pub(crate) fn in_place(attach: Attach, ready: &Ready) -> Vec<u8> {
         *address = OutValue::Text(&ready.address);
     }
     if ready.feed != Feed::Stream {
-        *filters = OutValue::Null;
+        *filters = if of_jms.is_empty() { OutValue::Null } else { OutValue::Map(&of_jms) };
     }
     OutValue::Composite(Kind::Source, &fields).to_vec()
 }

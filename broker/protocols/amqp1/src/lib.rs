@@ -46,18 +46,10 @@
 //! | `address`, `error` | what addresses mean; error conditions |
 //! | `connection`, `handshake` | who gets which frame and event; SASL and `open` |
 //! | `session_flow_control` | sessions, their windows, and the frames that leave |
-//! | `link_lifecycle`, `consumer_sources` | `attach` and `detach`; the queues and filters of consumers |
+//! | `link_lifecycle`, `consumer_sources`, `source_filters` | `attach` and `detach`; the queues and filters of consumers |
 //! | `inbound_links`, `outbound_links` | transfers from the client; transfers to it, with credit, drains and outcomes |
 //! | `publication` | publishes a message to its destinations |
 //! | `management_and_txn_requests`, `management`, `transactions` | messages to the broker itself, and their two kinds |
-
-/// Forwards to `holdfast_machines::planted_bug!`. This crate depends on that one only with the feature `mutants`.
-macro_rules! planted_bug {
-    ($($bug:tt)*) => {
-        #[cfg(feature = "mutants")]
-        holdfast_machines::planted_bug!($($bug)*);
-    };
-}
 
 mod address;
 pub mod codec;
@@ -73,6 +65,7 @@ mod message_conversion;
 mod outbound_links;
 mod publication;
 mod session_flow_control;
+mod source_filters;
 mod transactions;
 
 #[cfg(test)]

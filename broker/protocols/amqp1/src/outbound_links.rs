@@ -14,6 +14,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
+use holdfast_machines::planted_bug;
+use holdfast_machines::selector::Selector;
 use holdfast_session::adapter::Session;
 use holdfast_session::adapter::amqp1_links::{Browse, Browsed, BrowserPosition, Credit, LinkCall};
 use holdfast_session::{Outcome, Refusal};
@@ -31,7 +33,7 @@ use crate::transactions::TransactionId;
 const TRANSFER_BYTES: usize = 48;
 
 /// Where the messages of a link come from.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Feed {
     Queue,
     Stream,
@@ -39,6 +41,7 @@ pub(crate) enum Feed {
     Browser {
         queue: ShortStr,
         after: Option<BrowserPosition>,
+        selector: Option<Box<Selector>>,
     },
     /// Of the management link with this name.
     Responses {
@@ -246,7 +249,9 @@ impl Outbound {
         session: &mut Session,
     ) -> Result<(), Refusal> {
         for Browsed { place, redelivered, message } in page {
-            self.push(None, crate::message_conversion::encode(message, *redelivered), transport, session)?;
+            if self.selector().is_none_or(|selector| selector.matches(&message.properties, (*redelivered).into())) {
+                self.push(None, crate::message_conversion::encode(message, *redelivered), transport, session)?;
+            }
             if let Some(Feed::Browser { after, .. }) = &mut self.feed {
                 *after = Some(*place);
             }
@@ -259,15 +264,22 @@ impl Outbound {
 
     /// A browser keeps at most one page.
     fn ask_for_page(&mut self, session: &mut Session) {
-        if let Some(Feed::Browser { queue, after }) = &self.feed
+        if let Some(Feed::Browser { queue, after, selector }) = &self.feed
             && self.grant == Grant::Untold
             && self.credit > 0
             && self.parked.is_empty()
         {
-            let browse = Browse { queue: queue.clone(), after: *after, count: self.credit };
+            // Few messages may match, so a browser with a selector takes the largest pages.
+            let count = if selector.is_some() { u32::MAX } else { self.credit };
+            let browse = Browse { queue: queue.clone(), after: *after, count };
             session.call(self.numbers.channel, LinkCall::Browse(browse.into()));
             self.grant = Grant::Draining { is_outdated: false };
         }
+    }
+
+    /// Only a browser evaluates its selector itself.
+    pub fn selector(&self) -> Option<&Selector> {
+        if let Some(Feed::Browser { selector, .. }) = &self.feed { selector.as_deref() } else { None }
     }
 
     fn is_browser(&self) -> bool {

@@ -74,7 +74,7 @@ impl Stomp {
         Ok(Consumer {
             destinations,
             durable,
-            selector: frame.get("selector").map(str::to_owned),
+            selector: crate::headers::selector_of(frame)?,
             no_local,
             tag,
             no_ack,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
 use holdfast_machines::meta::ArgumentType;
+use holdfast_machines::selector::{CONVERT_STRINGS, SELECTOR_ARGUMENT, Selector};
 use holdfast_session::Refusal;
 
 use crate::destination::reply_destination;
@@ -118,6 +119,17 @@ pub(crate) fn consumer_arguments(frame: &Frame) -> Result<FieldTable, Refusal> {
         ("x-stream-match-unfiltered", frame.parsed("x-stream-match-unfiltered")?.map(FieldValue::Bool)),
     ];
     table(entries.into_iter().filter_map(|(name, value)| Some((name, value?))))
+}
+
+/// STOMP's headers are all strings. As in ActiveMQ, its selectors read them as numbers where they need those.
+pub(crate) fn selector_of(frame: &Frame) -> Result<Option<String>, Refusal> {
+    let Some(text) = frame.get("selector").filter(|text| !text.trim().is_empty()) else { return Ok(None) };
+    let text = [CONVERT_STRINGS, text.trim_start_matches(CONVERT_STRINGS)].concat();
+    Selector::parse(&text).map(|_| Some(text)).map_err(|error| invalid(error.to_string()))
+}
+
+pub(crate) fn with_selector(arguments: FieldTable, selector: Option<String>) -> FieldTable {
+    selector.and_then(|text| arguments.with(SELECTOR_ARGUMENT, FieldValue::text(&text)).ok()).unwrap_or(arguments)
 }
 
 /// The engine checks other values, such as `first`.

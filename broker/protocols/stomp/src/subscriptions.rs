@@ -9,7 +9,7 @@ use holdfast_session::adapter::{Message, Session};
 use crate::connection::{Continuation, FIRST_SUBSCRIPTION_CHANNEL, Stomp, session_name};
 use crate::destination::{Destination, TEMP_QUEUE, destination_of, subscription_queue};
 use crate::frame::{Frame, Version, invalid};
-use crate::headers::{consumer_arguments, headers_of, queue_arguments, short};
+use crate::headers::{consumer_arguments, headers_of, queue_arguments, selector_of, short, with_selector};
 use crate::send_and_transactions::declare;
 
 /// The header `ack` of `SUBSCRIBE`.
@@ -99,17 +99,17 @@ impl Stomp {
         if id.starts_with(TEMP_QUEUE) || self.subscriptions.values().any(|other| other.id == id) {
             return Err(invalid(format!("the subscription id {id:?} is in use or reserved")));
         }
-        // Ignoring a selector would deliver messages that the client has excluded.
-        if frame.get("selector").is_some_and(|selector| !selector.is_empty()) {
-            return Err(invalid("selectors are not supported: filter by routing key"));
-        }
+        let selector = selector_of(frame)?;
         let mode = match frame.get("ack") {
             None | Some("auto") => AckMode::Auto,
             Some("client") => AckMode::Cumulative,
             Some("client-individual") => AckMode::Individual,
             Some(other) => return Err(invalid(format!("ack is {other:?}: write auto, client or client-individual"))),
         };
-        let (prefetch, arguments) = (frame.parsed("prefetch-count")?, consumer_arguments(frame)?);
+        // The selector of a subscription to an exchange is in its binding.
+        let of_queue = selector.filter(|_| !matches!(destination, Destination::Exchange { .. }));
+        let (prefetch, arguments) =
+            (frame.parsed("prefetch-count")?, with_selector(consumer_arguments(frame)?, of_queue));
         let channel = self.add_subscription(id, mode, matches!(destination, Destination::Exchange { .. }), session)?;
         let queue = match destination {
             Destination::Jms(named) => {
@@ -143,6 +143,13 @@ impl Stomp {
         session: &mut Session,
     ) -> Result<ShortStr, Refusal> {
         let (durable, named) = (is_durable(frame)?, frame.get("x-queue-name"));
+        let selector = selector_of(frame)?;
+        // Such a queue keeps its earlier bindings, so it would deliver what a changed selector excludes.
+        if selector.is_some() && (durable || named.is_some()) {
+            return Err(invalid(
+                "a selector is not supported with durable or x-queue-name: bind a queue with the argument x-holdfast-selector",
+            ));
+        }
         let name = match named {
             Some(name) => name.to_owned(),
             None if durable => subscription_queue(&routing_key, frame.need("id")?),
@@ -160,7 +167,7 @@ impl Stomp {
             arguments: queue_arguments(frame)?,
         };
         session.send(channel, declare);
-        let arguments = FieldTable::default();
+        let arguments = with_selector(FieldTable::default(), selector);
         session.send(
             channel,
             Method::QueueBind { queue: queue.clone(), exchange, routing_key, no_wait: false, arguments },

@@ -41,6 +41,7 @@ fn is_known_otherwise(meta: &MetaMachine, (exchange, key): &RouteKey, leads: &Ro
         routing_keys: &[key.as_bytes()],
         headers: &Arguments::default,
         property: &|_| None,
+        candidate: Default::default(),
         draw: 0,
         by_broker: false,
     };

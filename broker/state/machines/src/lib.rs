@@ -18,6 +18,7 @@ mod planted_bug;
 mod prefix_compressed_map;
 pub mod queue;
 mod router;
+pub mod selector;
 mod snapshot;
 pub mod tenant_memory_accounts;
 pub mod time;
@@ -25,5 +26,5 @@ mod version;
 
 pub use machine::{AnyEffect, AnyMachine, ApplyMeta, Machine};
 pub use router::murmur2;
-pub use router::{Publication, RouteError, Router};
+pub use router::{Candidate, Publication, RouteError, Router};
 pub use version::MachineVersion;

@@ -77,6 +77,18 @@ pub enum Mutant {
     GroupOvertaken,
     /// A consumer gets messages of a group of which another one has unacknowledged messages.
     GroupShared,
+    /// A consumer with a selector misses a message that returns to a part of the queue that was searched.
+    ReturnNotRescanned,
+    /// The search for selected messages has one position for all priorities.
+    PriorityNotRescanned,
+    /// The waiting messages of a JMS group go to nobody after its consumer has ended.
+    FreedGroupNotRescanned,
+    /// A JMS group does not stay with its consumer.
+    JmsGroupSplit,
+    /// A new leader does not search for selected messages until the queue changes.
+    SearchNotTakenOver,
+    /// The drain of a consumer with a selector ends before the queue was searched.
+    DrainedBeforeSearch,
     /// A returned message is delivered again immediately, although the queue has a pause before that
     /// (`x-delayed-retry-min`).
     RetriedAtOnce,

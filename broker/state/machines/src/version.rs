@@ -150,6 +150,8 @@ impl MachineVersion {
     pub const AMQP_1: MachineVersion = MachineVersion(10);
     /// Queues may have message groups ([`crate::queue::Grouping`]).
     pub const MESSAGE_GROUPS: MachineVersion = MachineVersion(11);
+    /// Consumers may have [`crate::queue::ConsumerRules`], and bindings a selector or `noLocal`. Adds `x-jms-topic`.
+    pub const SELECTORS: MachineVersion = MachineVersion(13);
     /// Queues can be paused, and browsed by clients. They record the time of each delivery, and leaders list these.
     pub const MESSAGE_OPERATIONS: MachineVersion = MachineVersion(11);
     /// Members accept [`crate::in_place_restore_types::RestoreStep::Pause`].

@@ -101,16 +101,18 @@ impl Commands {
             more,
         ]);
         let Ok(headers) = FieldTable::from_entries(entries) else { return };
+        let properties = Properties::default().with_headers(Some(&headers));
         let publication = Publication {
             vhost: &client.endpoint.vhost,
             exchange: TRACE_EXCHANGE,
             routing_keys: &[&key],
             headers: &|| arguments_of(&headers),
             property: &|_| None,
+            candidate: holdfast_machines::Candidate::of(&properties),
             draw: cx.now.0,
             by_broker: true,
         };
-        let properties = Properties::default().with_headers(Some(&headers)).into_bytes();
+        let properties = properties.as_bytes().clone();
         // The copy has more headers than the original, and nests them more deeply. No client could receive it if they
         // exceed the limits.
         let is_too_large = ContentHeader::frame_bytes(properties.len()) > cx.config.frame_max as usize;

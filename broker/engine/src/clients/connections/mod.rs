@@ -13,6 +13,7 @@
 //! | `deadline_queue` | the deadlines of idle sessions and of consumers |
 //! | `flow_control` | byte budgets that all connections share |
 //! | `memory_accounting` | what the connections of each user and virtual host hold |
+//! | `no_local` | the names by which a binding leaves out a publisher |
 //! | `connection_counts` | the connections and channels of each user and virtual host |
 //! | `traffic_stats`, `top_k_counters` | counts of the messages and bytes of clients, exchanges and queues, for reports |
 
@@ -25,6 +26,7 @@ pub(super) mod flow_control;
 pub(crate) mod in_process_sessions;
 pub(crate) mod kafka_client_stats;
 pub(crate) mod memory_accounting;
+mod no_local;
 pub(crate) mod non_amqp_connections;
 pub(super) mod pending_publishes_and_acks;
 pub(crate) mod session_state;

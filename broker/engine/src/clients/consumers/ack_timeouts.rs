@@ -291,13 +291,16 @@ impl ConsumerContext<'_> {
     fn stop_overdue_consumer(&mut self, overdue: &Overdue, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let &Overdue { id, queue, through, .. } = overdue;
         let (conn, channel) = place_of(&id);
-        let is_running = self.connections.consumer_mut(&id, cluster).is_some();
-        let Some(client) = self.connections.connected.get_mut(&conn).filter(|_| is_running) else { return false };
+        let Some(&mut super::Consumer { reserves_messages, .. }) = self.connections.consumer_mut(&id, cluster) else {
+            return false;
+        };
+        let Some(client) = self.connections.connected.get_mut(&conn) else { return false };
         if client.session.needs().credit {
             // A consumer that only gives up its credit would stay the active one, or keep its message groups.
-            let holds_others_up = cluster.metadata().is_some_and(|meta| {
-                meta.grouping_of(queue).is_some() || meta.settings_of(queue).is_some_and(|(_, it)| it.single_active)
-            });
+            let holds_others_up = reserves_messages
+                || cluster.metadata().is_some_and(|meta| {
+                    meta.grouping_of(queue).is_some() || meta.settings_of(queue).is_some_and(|(_, it)| it.single_active)
+                });
             if !holds_others_up {
                 client.session.deliveries_timed_out(channel, id.number, through);
                 self.connections.touch(conn);

@@ -12,6 +12,7 @@ use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::adapters::shovel_deduplication::ConsumerMarks;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::session_state::Client;
+use crate::clients::consumers::consumer_rules::rules_of;
 use crate::clients::consumers::{Consumer, ConsumerContext, initial_credit};
 use crate::clients::gate::PermittedQueue;
 use crate::clients::publishers::direct_reply_to::has_direct_replies;
@@ -44,6 +45,7 @@ impl ConsumerContext<'_> {
         let gate = self.connections.gate(conn, cluster, cx)?;
         let PermittedQueue { queue, group, .. } = gate.queue_of(&call)?;
         let vhost = gate.vhost().to_owned();
+        let rules = rules_of(arguments, queue, gate.meta)?;
         if exclusive && has_single_active_consumer(queue, cluster.metadata()) {
             let text = format!("queue '{}' in vhost '{}' in exclusive use", name.as_str(), vhost);
             return Err(Refusal::new(ReplyCode::AccessRefused, text));
@@ -82,6 +84,7 @@ impl ConsumerContext<'_> {
             return self.streams.read_stream(new, &subscription, self.connections, self.consumers, cluster, cx);
         }
         new.ends_with_leader = ends_with_leader;
+        new.reserves_messages = rules.as_ref().is_some_and(|rules| rules.is_exclusive || rules.keeps_groups);
         new.marking = ConsumerMarks::asked_by(arguments);
         let info = cluster.metadata().and_then(|meta| meta.queue(queue));
         new.notes_keys =
@@ -89,9 +92,20 @@ impl ConsumerContext<'_> {
         let is_mover = is_mover(client, cluster);
         self.consumers.add_consumer(ClientChannel { conn, channel }, consumer, new, self.connections, cluster, cx);
         let (tag, prefetch) = (tag.clone().into_bytes(), if no_ack { 0 } else { u32::from(prefetch) });
-        let command = match is_mover {
-            true => QueueCommand::SubscribeToMove { queue, consumer: id, tag, prefetch, credit_to },
-            false => {
+        let command = match rules {
+            _ if is_mover => QueueCommand::SubscribeToMove { queue, consumer: id, tag, prefetch, credit_to },
+            Some(rules) => QueueCommand::SubscribeWith {
+                queue,
+                consumer: id,
+                tag,
+                no_ack,
+                exclusive,
+                prefetch,
+                credit_to,
+                priority,
+                rules,
+            },
+            None => {
                 QueueCommand::Subscribe { queue, consumer: id, tag, no_ack, exclusive, prefetch, credit_to, priority }
             }
         };

@@ -28,6 +28,10 @@ pub(in crate::clients) struct CreditGrant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Drain {
     Asked,
+    /// The queue's leader looks for messages that the consumer selects.
+    Searching {
+        ticket: u64,
+    },
     /// Deliveries up to `last` are on their way. A large credit takes several rounds.
     Arriving {
         last: u64,
@@ -106,6 +110,12 @@ pub(in crate::clients) fn drain_answered(
     cluster: &mut Cluster,
     cx: &mut Cx,
 ) {
+    if let QueueReply::Searching { ticket } = *reply {
+        if let Some(Consumer { grant: Some(grant), .. }) = consuming.connections.consumer_mut(&id, cluster) {
+            grant.drain = Some(Drain::Searching { ticket });
+        }
+        return;
+    }
     let QueueReply::Drained { last, is_final } = *reply else { return consuming.consumer_cancelled(id, cluster, cx) };
     let ConsumerContext { connections, commands, consumers, streams } = consuming;
     let Some(Consumer { grant: Some(grant), group, queue, credit_to, .. }) = connections.consumer_mut(&id, cluster)
@@ -126,6 +136,16 @@ pub(in crate::clients) fn drain_answered(
         cx,
     );
     continue_drain(id, connections, commands, cluster);
+}
+
+/// Whether the consumer waits for the end of this search. A leader may repeat that of an earlier one.
+pub(in crate::clients) fn awaits_search(
+    id: ConsumerId,
+    ticket: u64,
+    connections: &mut Connections,
+    cluster: &Cluster,
+) -> bool {
+    connections.consumer_mut(&id, cluster).and_then(|it| it.grant.as_ref()?.drain) == Some(Drain::Searching { ticket })
 }
 
 /// Called when the reader of a stream has delivered all before the offset `next`.

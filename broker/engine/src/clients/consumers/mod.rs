@@ -5,6 +5,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `consume_cancel_get`, `acknowledgements`, `cancellation` | the life of a consumer |
+//! | `consumer_rules` | selectors, JMS groups and exclusive consumers |
 //! | `unacked_count` | how much each channel holds |
 //! | `delivery_count_headers` | the counts that a redelivery shows |
 //! | `queue_browser` | pages of messages that stay in their queue |
@@ -17,6 +18,7 @@ pub(crate) mod ack_timeouts;
 mod acknowledgements;
 mod cancellation;
 mod consume_cancel_get;
+mod consumer_rules;
 mod delivery_count_headers;
 pub(super) mod link_credit;
 pub(crate) mod local_replica_reads;
@@ -107,6 +109,8 @@ pub(crate) struct Consumer {
     pub(super) marking: Option<Box<ConsumerMarks>>,
     /// It is a link, which may replace routing keys, and these name the groups of its queue.
     notes_keys: bool,
+    /// It is exclusive or may own JMS groups, so some messages wait for it even while it has no credit.
+    reserves_messages: bool,
 }
 
 impl Consumer {
@@ -128,6 +132,7 @@ impl Consumer {
             arguments: None,
             marking: None,
             notes_keys: false,
+            reserves_messages: false,
         }
     }
 

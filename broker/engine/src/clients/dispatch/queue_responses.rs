@@ -13,7 +13,7 @@ use crate::amqp::reply_address::ReplyAddress;
 use crate::clients::Clients;
 use crate::clients::commands::min_in_sync_replicas::copies_that_count;
 use crate::clients::connections::ClientChannel;
-use crate::clients::consumers::{ConsumerAddress, IncomingDelivery};
+use crate::clients::consumers::{ConsumerAddress, IncomingDelivery, link_credit};
 use crate::cluster::Cluster;
 use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::GatewayEffect;
@@ -110,12 +110,19 @@ impl Clients {
                 cluster,
                 cx,
             ),
+            QueueEffect::DrainEnded { consumer, ticket, last, is_final } => {
+                if link_credit::awaits_search(consumer, ticket, &mut self.connections, cluster) {
+                    let reply = QueueReply::Drained { last, is_final };
+                    link_credit::drain_answered(self.consumer_context(), consumer, &reply, cluster, cx);
+                }
+            }
             QueueEffect::StreamConsumerEpoch { consumer, epoch, stored, ends, .. } => {
                 self.streams.epoch_announced(consumer, epoch, stored, ends)
             }
             QueueEffect::QueueDeleted { .. }
             | QueueEffect::QueueUnknown { .. }
             | QueueEffect::DeadLetters { .. }
+            | QueueEffect::AssignmentDue { .. }
             | QueueEffect::PackDue { .. }
             | QueueEffect::Deadline { .. } => {}
         }

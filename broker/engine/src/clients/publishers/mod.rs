@@ -30,7 +30,7 @@ use holdfast_machines::meta::InternalQueue;
 use holdfast_machines::queue::mqtt_state::Qos2Mark;
 use holdfast_machines::queue::{Provenance, QueueCommand};
 use holdfast_machines::time::Instant;
-use holdfast_machines::{Machine, MachineVersion, Publication, RouteError, planted_bug};
+use holdfast_machines::{Candidate, Machine, MachineVersion, Publication, RouteError, planted_bug};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::amqp::convert_arguments_and_errors::arguments_of;
@@ -196,12 +196,14 @@ impl Publishers {
         // Each copy of a forwarded message must go to the same queue of a random exchange.
         let same_draw = from.map(|from| (from.message >> 64) as u64 ^ from.message as u64);
         let same_draw = same_draw.or(publish.mark.as_ref().map(|mark| mark.exchange.run ^ mark.exchange.number));
+        let is_from = |name: &str| client.has_no_local_name(name);
         let publication = Publication {
             vhost,
             exchange,
             routing_keys: &keys,
             headers: &table,
             property: &property,
+            candidate: Candidate { properties: Some(&publish.properties), is_from: Some(&is_from) },
             draw: same_draw.unwrap_or(conn.0 << 40 ^ u64::from(publish.channel.number) << 32 ^ publish.seq),
             by_broker: false,
         };

@@ -25,6 +25,7 @@ pub(super) fn target_of_move(name: &str, key: &[u8], gate: ClientGate<'_>) -> Re
             routing_keys,
             headers: &Default::default,
             property: &|_| None,
+            candidate: Default::default(),
             draw: 0,
             by_broker: false,
         };

@@ -48,6 +48,7 @@ pub(in crate::clients) fn admit(call: Call, gate: ClientGate<'_>) -> Result<Perm
         }
         Call::BindExchange { destination, source, routing_key, arguments } => {
             let binding = binding(&source, to_exchange(destination), routing_key, &arguments, gate)?;
+            gate.meta.check_binding_filter(&vhost, &binding).map_err(refusal_of)?;
             MetaCommand::Bind { vhost, binding, session }
         }
         Call::UnbindExchange { destination, source, routing_key, arguments } => {
@@ -57,6 +58,7 @@ pub(in crate::clients) fn admit(call: Call, gate: ClientGate<'_>) -> Result<Perm
         Call::BindQueue { queue, exchange, routing_key, arguments } => {
             let binding = binding(&exchange, to_queue(queue), routing_key, &arguments, gate)?;
             gate.meta.check_binding(&vhost, &binding).map_err(refusal_of)?;
+            gate.meta.check_binding_filter(&vhost, &binding).map_err(refusal_of)?;
             MetaCommand::Bind { vhost, binding, session }
         }
         Call::UnbindQueue { queue, exchange, routing_key, arguments } => {
@@ -83,7 +85,7 @@ fn binding(
     let (exchange, key) = (source.as_str(), &routing_key.as_bytes()[..]);
     let topic = gate.client.session.adapter().map_or(key, |adapter| adapter.topic_of_binding(key));
     gate.admit(Operation::RouteFrom, Resource::BindingKey { exchange, key, topic })?;
-    let (source, arguments) = (exchange.to_owned(), arguments_of(arguments));
+    let (source, arguments) = (exchange.to_owned(), gate.client.resolve_no_local(arguments_of(arguments)));
     Ok(Binding { source, destination, routing_key: routing_key.into_bytes(), arguments })
 }
 

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use holdfast_machines::codec::Codec;
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::meta::{Binding, ExchangeKind, MetaMachine};
+use holdfast_machines::selector::parsed_bytes;
 use holdfast_machines::time::Instant;
 use holdfast_session::{ChannelId, Refusal};
 
@@ -59,16 +60,17 @@ impl Object {
 
     /// About how much memory the object takes on a member.
     fn bytes(&self, arguments: &Arguments, meta: &MetaMachine, vhost: &str) -> usize {
-        let arguments = bytes_of(arguments);
+        let (selector, arguments) = (parsed_bytes(arguments), bytes_of(arguments));
         match self {
             Object::Queue { is_replicated: true, .. } => QUEUE_BYTES as usize + arguments,
-            Object::Consumer { .. } | Object::Queue { .. } | Object::Exchange { .. } => OBJECT_BYTES + arguments,
+            Object::Consumer { .. } => OBJECT_BYTES + arguments + selector,
+            Object::Queue { .. } | Object::Exchange { .. } => OBJECT_BYTES + arguments,
             Object::Binding(binding) => {
                 let kind = meta.exchange(vhost, &binding.source).map(|source| source.kind);
                 let has_words = matches!(kind, Ok(ExchangeKind::Topic | ExchangeKind::Delayed));
                 let in_tree = if has_words { TOPIC_BYTES } else { 0 };
                 // The metadata and the router each have a copy.
-                BINDING_BYTES + in_tree + 2 * (binding.source.len() + binding.routing_key.len() + arguments)
+                BINDING_BYTES + in_tree + selector + 2 * (binding.source.len() + binding.routing_key.len() + arguments)
             }
         }
     }

@@ -19,6 +19,7 @@ const KINDS = [
   "x-consistent-hash",
   "x-modulus-hash",
   "x-random",
+  "x-jms-topic",
   "x-delayed-message",
 ];
 /** The name of the default exchange in paths. Its real name is empty. */

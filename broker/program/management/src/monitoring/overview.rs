@@ -158,6 +158,7 @@ pub(crate) fn exchange_types() -> Json {
         "x-delayed-message",
         "x-modulus-hash",
         "x-random",
+        "x-jms-topic",
     ];
     kinds.map(|name| json!({ "name": name, "description": "", "enabled": true })).into_iter().collect()
 }

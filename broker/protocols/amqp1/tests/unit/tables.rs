@@ -208,7 +208,7 @@ fn a_refused_link_leaves_the_connection_open() {
         (sender(&[Text("/queues/a%0Ab")]), "", "invalid-field"),
         (sender(&[Text("/typo/q")]), "", "invalid-field"),
         (receiver(&[Text("/exchange/x")]), "", "invalid-field"),
-        (receiver(&terminus("q", &[(7, Map(&[Symbol("jms-selector"), Text("a")]))])), "", "not-implemented"),
+        (receiver(&terminus("q", &[(7, Map(&[Symbol("jms-selector"), Text("a =")]))])), "", "invalid-field"),
     ] {
         after([]).play([
             (act, requests, &format!("Attach refused; Detach {error}")),

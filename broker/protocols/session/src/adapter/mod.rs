@@ -82,6 +82,11 @@ pub trait ProtocolAdapter: std::fmt::Debug + Send {
         key
     }
 
+    /// The JMS client id, by which durable subscriptions with `noLocal` recognise this client's messages.
+    fn no_local_id(&self) -> Option<&str> {
+        None
+    }
+
     /// Whether it has stopped a blocked client's publishes by itself, so that the socket can still be read.
     fn restrains_publishers(&self) -> bool {
         false

@@ -237,7 +237,7 @@ fn bad_input_is_explained_and_closes_the_connection() {
         (frame(&format!("SEND destination:{}", "q".repeat(256))), "longer than 255"),
         (frame(&format!("SEND {}", many.join(" "))), "256 headers"),
         (frame("SUBSCRIBE id:s destination:q"), "in use"),
-        (frame("SUBSCRIBE destination:q selector:a"), "selectors"),
+        (frame("SUBSCRIBE destination:q selector:a="), "invalid selector at position 3"),
         (frame("SUBSCRIBE destination:q ack:never"), "write auto"),
         (frame(&format!("ACK id:{ID}0")), "not a message of this connection"),
         (frame("COMMIT transaction:t"), "has not begun"),

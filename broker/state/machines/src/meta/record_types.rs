@@ -102,9 +102,11 @@ pub enum ExchangeKind {
     /// All bindings are selected, unless the message has made all its hops or has been at the downstream before. A
     /// federation link declares such an exchange at its upstream.
     FederationUpstream,
+    /// The selector of the binding is true for the message. RabbitMQ's JMS client declares such exchanges.
+    JmsTopic,
 }
 
-codec_enum!(ExchangeKind, "exchange kind" { 1 => Direct, 2 => Fanout, 3 => Topic, 4 => Headers, 5 => ConsistentHash, 6 => ModulusHash, 7 => Random, 8 => Delayed, 9 => FederationUpstream });
+codec_enum!(ExchangeKind, "exchange kind" { 1 => Direct, 2 => Fanout, 3 => Topic, 4 => Headers, 5 => ConsistentHash, 6 => ModulusHash, 7 => Random, 8 => Delayed, 9 => FederationUpstream, 20 => JmsTopic });
 
 impl ExchangeKind {
     /// The name that clients use, for example `direct`.
@@ -119,10 +121,11 @@ impl ExchangeKind {
             ExchangeKind::Random => "x-random",
             ExchangeKind::Delayed => "x-delayed-message",
             ExchangeKind::FederationUpstream => "x-federation-upstream",
+            ExchangeKind::JmsTopic => "x-jms-topic",
         }
     }
 
-    const ALL: [ExchangeKind; 9] = [
+    const ALL: [ExchangeKind; 10] = [
         ExchangeKind::Direct,
         ExchangeKind::Fanout,
         ExchangeKind::Topic,
@@ -132,6 +135,7 @@ impl ExchangeKind {
         ExchangeKind::Random,
         ExchangeKind::Delayed,
         ExchangeKind::FederationUpstream,
+        ExchangeKind::JmsTopic,
     ];
 
     /// The kind with this name, if it exists in this machine version.
@@ -144,6 +148,7 @@ impl ExchangeKind {
             Self::Direct | Self::Fanout | Self::Topic | Self::Headers => MachineVersion::OLDEST,
             Self::ConsistentHash | Self::ModulusHash | Self::Random | Self::Delayed => MachineVersion::HASH_EXCHANGES,
             Self::FederationUpstream => MachineVersion::LINKS,
+            Self::JmsTopic => MachineVersion::SELECTORS,
         }
     }
 }
@@ -170,7 +175,8 @@ impl ExchangeInfo {
         }
         let named = self.arguments.get("x-delayed-type").and_then(Value::as_text)?;
         let kind = ExchangeKind::ALL.into_iter().find(|kind| kind.name() == named)?;
-        (!matches!(kind, ExchangeKind::Delayed | ExchangeKind::FederationUpstream)).then_some(kind)
+        (!matches!(kind, ExchangeKind::Delayed | ExchangeKind::FederationUpstream | ExchangeKind::JmsTopic))
+            .then_some(kind)
     }
 }
 

@@ -67,6 +67,20 @@ pub enum QueueCommand {
         /// `x-priority`: consumers with a higher priority are served first.
         priority: i32,
     },
+    /// Request. As `Subscribe`, with rules. This command and the next need [`MachineVersion::SELECTORS`].
+    SubscribeWith {
+        queue: QueueId,
+        consumer: ConsumerId,
+        tag: Bytes,
+        no_ack: bool,
+        exclusive: bool,
+        prefetch: u32,
+        credit_to: u64,
+        priority: i32,
+        rules: Box<super::ConsumerRules>,
+    },
+    /// Delivers messages that the group's leader has chosen. The leader proposes it, without a command number.
+    Assign { queue: QueueId, assignment: super::Assignment },
     /// Request. Cancels a consumer. Its unsettled deliveries stay with it until they are settled or the channel closes,
     /// as AMQP 0-9-1 requires for `basic.cancel`.
     Cancel {
@@ -351,6 +365,8 @@ codec_enum!(QueueCommand, "queue command" {
     2 => CreateQueue { queue, vhost, name, settings },
     3 => DeleteQueue { queue, if_unused, if_empty },
     4 => Subscribe { queue, consumer, tag, no_ack, exclusive, prefetch, credit_to, priority },
+    140 => SubscribeWith { queue, consumer, tag, no_ack, exclusive, prefetch, credit_to, priority, rules },
+    141 => Assign { queue, assignment },
     5 => Cancel { queue, consumer },
     6 => Settle { queue, consumer, spans, outcome },
     7 => SetPrefetch { queue, consumer, prefetch },
@@ -427,6 +443,8 @@ impl QueueCommand {
             | QueueCommand::CreateQueue { queue, .. }
             | QueueCommand::DeleteQueue { queue, .. }
             | QueueCommand::Subscribe { queue, .. }
+            | QueueCommand::SubscribeWith { queue, .. }
+            | QueueCommand::Assign { queue, .. }
             | QueueCommand::Cancel { queue, .. }
             | QueueCommand::Settle { queue, .. }
             | QueueCommand::SetPrefetch { queue, .. }

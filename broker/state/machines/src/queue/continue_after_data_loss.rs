@@ -14,6 +14,7 @@ pub(super) fn depends_on_queue_state(command: &QueueCommand) -> bool {
     match command {
         QueueCommand::Get { .. }
         | QueueCommand::GetToMove { .. }
+        | QueueCommand::Assign { .. }
         | QueueCommand::Purge { .. }
         | QueueCommand::Trim { .. }
         | QueueCommand::DeleteRecords { .. }

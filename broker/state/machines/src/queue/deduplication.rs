@@ -9,7 +9,7 @@ use super::message_record::MessageRecord;
 use super::state::Queue;
 use crate::codec::Message;
 use crate::ids::MessageRef;
-use crate::planted_bug;
+use crate::{MachineVersion, planted_bug};
 use bytes::Bytes;
 use holdfast_amqp_codec::FieldValue;
 use std::collections::BTreeMap;
@@ -91,7 +91,7 @@ impl Queue {
     }
 
     /// Stores a message that is no duplicate.
-    pub(super) fn store(&mut self, held: MessageRecord, message: &Message, now_ms: u64) {
+    pub(super) fn store(&mut self, held: MessageRecord, message: &Message, now_ms: u64, version: MachineVersion) {
         // A publisher may learn that a restore is complete before the queue's leader does.
         if self.restore == Restore::Filled {
             self.start_timers(now_ms);
@@ -102,6 +102,7 @@ impl Queue {
         {
             self.deduplication_index.add(value, held.at);
         }
+        self.notice_group(message, version);
         let held = self.ready.grouped.as_mut().map_or(held, |line| line.assign(held, message));
         self.ready.put_back(held);
     }

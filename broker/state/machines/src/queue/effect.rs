@@ -95,6 +95,10 @@ pub enum QueueEffect {
     },
     /// A chunk of the stream was closed or packed. The group's leader looks for one to pack.
     PackDue { queue: QueueId },
+    /// A queue that needs assignments has changed. The group's leader searches it ([`super::Planner`]).
+    AssignmentDue { queue: QueueId },
+    /// Ends [`QueueReply::Searching`], with the fields of [`QueueReply::Drained`]. `state_enter` repeats it.
+    DrainEnded { consumer: ConsumerId, ticket: u64, last: u64, is_final: bool },
 }
 
 codec_enum!(QueueEffect, "queue effect" {
@@ -111,6 +115,8 @@ codec_enum!(QueueEffect, "queue effect" {
     11 => Deadline { at_ms },
     12 => StreamConsumerEpoch { consumer, queue, epoch, stored, ends },
     13 => PackDue { queue },
+    40 => AssignmentDue { queue },
+    41 => DrainEnded { consumer, ticket, last, is_final },
 });
 
 impl QueueEffect {
@@ -124,11 +130,13 @@ impl QueueEffect {
             QueueEffect::Deliver { delivery } => Some(delivery.consumer.boot()),
             QueueEffect::ConsumerCancelled { consumer, .. }
             | QueueEffect::ConsumerAt { consumer, .. }
+            | QueueEffect::DrainEnded { consumer, .. }
             | QueueEffect::StreamConsumerEpoch { consumer, .. } => Some(consumer.boot()),
             QueueEffect::QueueDeleted { .. }
             | QueueEffect::QueueUnknown { .. }
             | QueueEffect::DeadLetters { .. }
             | QueueEffect::PackDue { .. }
+            | QueueEffect::AssignmentDue { .. }
             | QueueEffect::Deadline { .. } => None,
         }
     }
@@ -267,6 +275,8 @@ pub enum QueueReply {
         /// Whether more credit would have brought no more messages.
         is_final: bool,
     },
+    /// To `Drain`: the leader must search the queue first. [`QueueEffect::DrainEnded`] follows, with this ticket.
+    Searching { ticket: u64 },
     /// To `LostProgress`.
     LostProgress {
         /// Of the last message that the queue has taken from the source, or 0. Boxed to keep all replies small.
@@ -331,6 +341,7 @@ codec_enum!(QueueReply, "queue reply" {
     13 => Gone,
     14 => RestoreEnded,
     100 => Drained { last, is_final },
+    140 => Searching { ticket },
     60 => LostProgress { position, capacity },
     15 => Taken,
     16 => Full,

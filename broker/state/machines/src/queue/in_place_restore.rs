@@ -141,7 +141,7 @@ impl QueueMachine {
             }
             false => MessageRecord { at, size: size_of(message), ..MessageRecord::default() },
         };
-        queue.store(MessageRecord { returns, redelivered: returns > 0, ..held }, message, now_ms);
+        queue.store(MessageRecord { returns, redelivered: returns > 0, ..held }, message, now_ms, version);
         self.live.add(at.index);
         self.update_deadline(id);
     }

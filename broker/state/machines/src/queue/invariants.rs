@@ -106,6 +106,9 @@ impl Queue {
         if let Some(mover) = self.movers.iter().find(|mover| !self.consumers.contains_key(mover)) {
             return Err(format!("{mover:?} has ended, but still counts as a mover"));
         }
+        if let Some(id) = self.rules.iter().flat_map(|it| it.consumers()).find(|id| !self.consumers.contains_key(id)) {
+            return Err(format!("{id:?} has ended, but still has delivery rules"));
+        }
         if !self.ready.is_consistent() {
             return Err("the priorities or due times of the ready messages do not agree with their index".to_owned());
         }

@@ -193,7 +193,7 @@ impl QueueMachine {
             queue.dispatch(now_ms, effects);
         }
         if has_gap || queue.has_capacity_for(&held, letters) && !is_turned_away {
-            queue.store(held, message, now_ms);
+            queue.store(held, message, now_ms, version);
             self.live.add(at.index);
             return Ok(QueueReply::Taken);
         }

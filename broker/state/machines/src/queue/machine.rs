@@ -53,6 +53,8 @@ const SNAPSHOT_WITH_MESSAGE_OPERATIONS: u8 = 15;
 const SNAPSHOT_WITH_REPACKED: u8 = 16;
 /// The snapshot format that adds gaps of a known size in the offsets of streams. Only groups that have one write it.
 const SNAPSHOT_WITH_OFFSET_GAPS: u8 = 17;
+/// The snapshot format that adds selectors, JMS groups and exclusive consumers. Only groups that have some write it.
+const SNAPSHOT_WITH_DELIVERY_RULES: u8 = 18;
 
 /// If at least this many messages are removed together, the indexes of their log entries are sorted and looked up in
 /// one pass.
@@ -105,6 +107,8 @@ pub struct QueueMachine {
     pub(super) deleted_stream: Option<(QueueId, UsedOffsets)>,
     /// Not in snapshots: the survivors in the current entry that wait for their [`QueueCommand::Repack`].
     pub(super) new_places: Vec<Place>,
+    /// Not in snapshots: how many change logs the queues have begun.
+    pub(super) change_logs: u64,
 }
 
 /// The unsettled deliveries of a consumer, for a gateway that may have missed some.
@@ -237,7 +241,13 @@ impl QueueMachine {
             queue.positions().map(|(consumer, last)| QueueEffect::ConsumerAt { consumer, queue: *id, last })
         });
         let deleted = self.deleted.recent().map(|queue| QueueEffect::QueueDeleted { queue });
-        confirms.chain(replies).chain(positions).chain(self.stream_consumer_epochs()).chain(deleted).collect()
+        confirms
+            .chain(replies)
+            .chain(positions)
+            .chain(self.ended_drains())
+            .chain(self.stream_consumer_epochs())
+            .chain(deleted)
+            .collect()
     }
 
     /// Unsettled deliveries of a consumer above a delivery number, at most `limit`. `None` if the consumer does not
@@ -421,7 +431,15 @@ impl QueueMachine {
             }
             QueueCommand::Drain { queue, consumer, up_to } => {
                 self.version = self.version.max(MachineVersion::AMQP_1);
-                return Some(self.drain(queue, &consumer, up_to, effects).unwrap_or(QueueReply::NoSuchQueue));
+                return Some(self.drain(queue, &consumer, up_to, at.index, effects).unwrap_or(QueueReply::NoSuchQueue));
+            }
+            QueueCommand::SubscribeWith { .. } => {
+                self.version = self.version.max(MachineVersion::SELECTORS);
+                return self.subscribe_with_rules(command, effects);
+            }
+            QueueCommand::Assign { queue, assignment } => {
+                let now_ms = self.time_ms;
+                self.touch(queue)?.assign(assignment, now_ms, effects);
             }
             QueueCommand::GroupMessages { queue, grouping } => {
                 self.version = self.version.max(MachineVersion::MESSAGE_GROUPS);
@@ -490,6 +508,7 @@ impl QueueMachine {
         queue: QueueId,
         consumer: &ConsumerId,
         up_to: u64,
+        index: u64,
         effects: &mut Vec<QueueEffect>,
     ) -> Option<QueueReply> {
         if let Some(stream) = self.stream(queue) {
@@ -499,6 +518,9 @@ impl QueueMachine {
         self.dispatch(queue, effects);
         let now_ms = self.time_ms;
         let queue = self.touch(queue)?;
+        if let Some(searching) = queue.begin_drain(*consumer, index) {
+            return Some(searching);
+        }
         let reply = queue.drained(consumer, now_ms);
         queue.credit(consumer, 0);
         reply
@@ -584,7 +606,7 @@ impl QueueMachine {
             true => queue.message_record(at, message, now_ms, version),
             false => MessageRecord { at, size: size_of(message), ..MessageRecord::default() },
         };
-        queue.store(held, message, now_ms);
+        queue.store(held, message, now_ms, version);
         self.live.add(at.index);
         self.drop_excess(id, effects);
     }
@@ -683,6 +705,7 @@ impl QueueMachine {
         self.limit_offline_backlog(id);
         if let Some(queue) = self.queues.get_mut(&id).filter(|_| !self.has_gap) {
             queue.dispatch(self.time_ms, effects);
+            queue.follow_rules(&mut self.change_logs, self.time_ms, effects);
             self.mqtt.record_backlog(queue);
         }
         self.update_deadline(id);
@@ -836,6 +859,7 @@ impl Machine for QueueMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version {
+            _ if self.delivery_rules().next().is_some() => SNAPSHOT_WITH_DELIVERY_RULES,
             _ if self.has_offset_gaps() => SNAPSHOT_WITH_OFFSET_GAPS,
             _ if !self.repacked.is_empty() => SNAPSHOT_WITH_REPACKED,
             _ if self.queues_with_special_dispatch().next().is_some() => SNAPSHOT_WITH_MESSAGE_OPERATIONS,
@@ -891,6 +915,9 @@ impl Machine for QueueMachine {
             if format >= SNAPSHOT_WITH_OFFSET_GAPS {
                 self.encode_offset_gaps(out);
             }
+            if format >= SNAPSHOT_WITH_DELIVERY_RULES {
+                self.encode_delivery_rules(out);
+            }
         })
     }
 
@@ -906,7 +933,7 @@ impl Machine for QueueMachine {
     }
 
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
-        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_OFFSET_GAPS, bytes, |format, input| {
+        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_DELIVERY_RULES, bytes, |format, input| {
             let version = Codec::decode(input)?;
             let (time_ms, no_cluster_time_since) = decode_time(input)?;
             let mut machine = QueueMachine {
@@ -951,6 +978,9 @@ impl Machine for QueueMachine {
             }
             if format >= SNAPSHOT_WITH_OFFSET_GAPS {
                 machine.decode_offset_gaps(input)?;
+            }
+            if format >= SNAPSHOT_WITH_DELIVERY_RULES {
+                machine.decode_delivery_rules(input)?;
             }
             machine.begin_to_time_deliveries();
             Ok(machine)

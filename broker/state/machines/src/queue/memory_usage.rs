@@ -26,7 +26,8 @@ impl Queue {
         let ids = Some(&self.deduplication_index).filter(|_| !self.retains());
         let deduplication = ids.map_or(0, |ids| ids.len() * DEDUPLICATION_BYTES + ids.bytes as usize);
         let stream = self.stream.as_ref().map_or(0, |stream| stream.index_bytes());
-        ready + unacked + deduplication + self.forwarded.weight * FORWARDED_BYTES + stream
+        let rules = self.rules.as_ref().map_or(0, |rules| rules.memory_bytes());
+        ready + unacked + rules + deduplication + self.forwarded.weight * FORWARDED_BYTES + stream
     }
 }
 

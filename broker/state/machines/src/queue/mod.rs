@@ -2,6 +2,7 @@
 //!
 //! It also tracks the numbered commands that members send for their clients, so that each is applied once and in order.
 
+mod assignment;
 mod browsing;
 mod command;
 mod consumer;
@@ -47,6 +48,7 @@ mod stream;
 mod ttl;
 mod unacked_listing;
 
+pub use assignment::{Assignment, ConsumerRules, MessageSource, Plan, Planner, Progress};
 pub use browsing::{Bookmark, WantedPage};
 pub use command::{IfFull, Outcome, QueueCommand, QueueSettings, Span};
 pub use consumer_group_store::{ConsumerGroupChange, TRANSACTIONS_KEY};

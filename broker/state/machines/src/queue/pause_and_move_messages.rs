@@ -80,7 +80,8 @@ impl QueueMachine {
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
         let is_new = |queue: &&mut Queue| !queue.consumers.contains_key(&consumer);
-        if let Some(queue) = self.touch(id).filter(is_new).filter(|queue| queue.has_special_dispatch()) {
+        let holds_back = |queue: &&mut Queue| queue.has_special_dispatch() || queue.has_rules_in_effect();
+        if let Some(queue) = self.touch(id).filter(is_new).filter(holds_back) {
             queue.movers.insert(consumer);
         }
         let reply = self.answer(request, effects);

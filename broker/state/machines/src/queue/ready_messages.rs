@@ -2,6 +2,7 @@
 //!
 //! In a queue with `x-delayed-retry-min`, a requeued message is delayed for a while before it can be delivered again.
 
+use super::assignment::ChangeLog;
 use super::browsing::Bookmark;
 use super::message_groups::{GroupedMessages, Taker};
 use super::message_record::MessageRecord;
@@ -82,6 +83,8 @@ pub(super) struct ReadyMessages {
     due: PackedMap<ExpiryEntry>,
     /// Delayed messages, ordered by the time at which they return to their line.
     delayed: PackedMap<DelayedRetry>,
+    /// Only while the queue needs assignments.
+    pub(super) changes: Option<Box<ChangeLog>>,
     /// Size of all messages, in bytes.
     bytes: u64,
     /// Size of the messages in the lines, as `x-max-length-bytes` counts it.
@@ -113,6 +116,9 @@ impl ReadyMessages {
         } else if message.ready_ms > 0 {
             return self.delayed.insert(DelayedRetry(message));
         } else {
+            if let Some(log) = self.changes.as_mut().filter(|_| message.redelivered) {
+                log.add(&message);
+            }
             let line = match message.priority {
                 0 => &mut self.line,
                 priority => self.higher.entry(priority).or_default(),
@@ -144,8 +150,9 @@ impl ReadyMessages {
 
     /// Gives each message the times that `change` returns, or drops it.
     pub(super) fn rebuild(&mut self, change: impl Fn(MessageRecord) -> Option<MessageRecord>) {
-        let mut grouped = self.grouped.take();
+        let (mut grouped, changes) = (self.grouped.take(), self.changes.take());
         std::mem::take(self).iter().filter_map(&change).for_each(|message| self.put_back(message));
+        self.changes = changes;
         if let Some(grouped) = &mut grouped {
             for old in grouped.messages().clone().iter() {
                 match change(old) {
@@ -159,7 +166,8 @@ impl ReadyMessages {
     }
 
     pub(super) fn purge(&mut self) {
-        let mut grouped = std::mem::take(self).grouped;
+        let ReadyMessages { mut grouped, changes, .. } = std::mem::take(self);
+        self.changes = changes;
         grouped.iter_mut().for_each(|grouped| grouped.purge());
         self.attach(grouped);
     }
@@ -361,6 +369,16 @@ impl ReadyMessages {
             || self.delayed.iter().any(|delayed| delayed.0.at == *at)
     }
 
+    /// A message without a group that is not delayed.
+    pub(super) fn get(&self, Bookmark { priority, at }: Bookmark) -> Option<MessageRecord> {
+        self.higher.get(&priority).unwrap_or(&self.line).get(&at)
+    }
+
+    /// The lines of the messages without a group, the highest priority first.
+    pub(super) fn lines_by_priority(&self) -> impl Iterator<Item = (u8, &PackedMap<MessageRecord>)> {
+        self.higher.iter().rev().map(|(priority, line)| (*priority, line)).chain([(0, &self.line)])
+    }
+
     /// The size of a message without a priority.
     pub(super) fn size_at(&self, at: &MessageRef) -> Option<u32> {
         self.line.get(at).map(|held| held.size)
@@ -398,7 +416,8 @@ impl ReadyMessages {
     /// The memory of the index, without that of message groups.
     pub(super) fn memory_bytes(&self) -> usize {
         let lines = self.higher.values().chain([&self.line]).map(PackedMap::memory_bytes);
-        lines.sum::<usize>() + self.due.memory_bytes() + self.delayed.memory_bytes()
+        let changes = self.changes.as_ref().map_or(0, |log| log.memory_bytes());
+        lines.sum::<usize>() + changes + self.due.memory_bytes() + self.delayed.memory_bytes()
     }
 
     /// Number of messages, delayed ones included.

@@ -98,6 +98,7 @@ impl QueueMachine {
             MessageRecord { returns: record.returns, redelivered: record.returns > 0, due_ms, ..held },
             message,
             now_ms,
+            version,
         );
         self.live.add(at.index);
     }

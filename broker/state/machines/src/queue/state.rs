@@ -1,5 +1,6 @@
 //! The state of one queue: its ready messages and its consumers.
 
+use super::assignment::DeliveryRules;
 use super::command::{Outcome, QueueSettings, Span};
 use super::consumer::{Consumer, Unsettled};
 use super::consumer_group_store::ConsumerGroupStore;
@@ -48,6 +49,8 @@ pub(super) struct Queue {
     pub(super) paused_since_ms: Option<u64>,
     /// See [`super::pause_and_move_messages`].
     pub(super) movers: BTreeSet<ConsumerId>,
+    /// See [`super::assignment`].
+    pub(super) rules: Option<Box<DeliveryRules>>,
     /// Derived from the machine's version.
     pub(super) times_deliveries: bool,
     pub(super) deduplication_index: DeduplicationIndex,
@@ -118,6 +121,7 @@ impl Queue {
             active_consumer: None,
             paused_since_ms: None,
             movers: BTreeSet::new(),
+            rules: None,
             times_deliveries: false,
             deduplication_index: DeduplicationIndex::default(),
             forwarded: ForwardedIds::default(),
@@ -189,6 +193,7 @@ impl Queue {
         self.active -= 1;
         self.exclusive -= usize::from(consumer.exclusive);
         self.rotation.remove(consumer.priority, std::mem::take(&mut consumer.place));
+        self.rules.iter_mut().for_each(|rules| rules.cancel(id));
         self.forget_if_done(id);
         Some(last)
     }
@@ -386,6 +391,7 @@ impl Queue {
             }
         }
         self.movers.clear();
+        self.rules.iter_mut().for_each(|rules| rules.forget_consumers());
         self.rotation = Rotation::default();
         (self.active, self.exclusive, self.unacked, self.unacked_bytes) = (0, 0, 0, 0);
         self.unacked_body_bytes = 0;
@@ -494,6 +500,9 @@ impl Queue {
             if self.ready.grouped.is_some() {
                 return self.dispatch_to_groups(now_ms, effects);
             }
+        }
+        if self.has_rules_in_effect() {
+            return self.dispatch_by_rules(now_ms, effects);
         }
         if self.limits.single_active {
             return self.dispatch_to_active(now_ms, effects);
@@ -630,6 +639,7 @@ impl Queue {
         if self.consumers.get(id).is_some_and(|consumer| consumer.cancelled && consumer.unacked.is_empty()) {
             self.consumers.remove(id);
             self.movers.remove(id);
+            self.forget_rules_of(id);
             invariant!(self.unacked == 0 || !self.consumers.is_empty(), "each unsettled delivery has a consumer");
         }
     }

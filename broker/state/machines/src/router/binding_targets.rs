@@ -1,7 +1,9 @@
 //! The set of queues and exchanges to which bindings route.
 
+use super::binding_filter::FilteredTarget;
 use crate::ids::QueueId;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The queue or exchange to which a binding routes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -9,6 +11,14 @@ pub(crate) enum Target {
     Queue(QueueId),
     /// Another exchange of the same virtual host, by name.
     Exchange(String),
+    /// One of the two, for some messages only.
+    Filtered(Arc<FilteredTarget>),
+}
+
+impl Target {
+    pub(crate) fn unfiltered(&self) -> &Target {
+        if let Target::Filtered(filtered) = self { &filtered.target } else { self }
+    }
 }
 
 /// A set of targets with the number of bindings to each. Several bindings can have the same target and differ only in

@@ -142,6 +142,8 @@ impl OneOf {
             let own = match target {
                 Target::Queue(queue) => mix(queue.0),
                 Target::Exchange(name) => digest(name.as_bytes()),
+                // These exchanges have no filters.
+                Target::Filtered(_) => 0,
             };
             // Greater than 0 and less than 1.
             let drawn = ((mix(hash ^ own) >> 12) as f64 + 0.5) / (1u64 << 52) as f64;
@@ -180,6 +182,7 @@ mod tests {
             routing_keys: &[key.as_bytes()],
             headers: &Arguments::default,
             property: &|_| None,
+            candidate: Default::default(),
             draw: number,
             by_broker: false,
         };

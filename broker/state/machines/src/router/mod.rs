@@ -1,11 +1,13 @@
 //! Routing: finds the queues for an exchange and routing key.
 
+mod binding_filter;
 mod binding_targets;
 mod federation_loop_prevention;
 mod hash_exchanges;
 mod headers;
 mod topic;
 
+pub use binding_filter::Candidate;
 pub(crate) use binding_targets::Target;
 pub(crate) use federation_loop_prevention::MAX_HOPS;
 pub use hash_exchanges::murmur2;
@@ -16,6 +18,7 @@ use crate::ids::QueueId;
 use crate::meta::{Binding, Destination, ExchangeInfo, ExchangeKind, QueueOperation, Refusal, Vhost, queue_names};
 use crate::planted_bug;
 use crate::version::MachineVersion;
+use binding_filter::FilteredTarget;
 use binding_targets::Targets;
 use bytes::Bytes;
 use federation_loop_prevention::{Downstream, gets_copies};
@@ -59,9 +62,20 @@ struct Exchange {
 enum Rules {
     Direct(BTreeMap<Bytes, Targets>),
     Fanout(Targets),
+    /// As `Fanout`, and its bindings may have selectors in RabbitMQ's form.
+    JmsTopic(Targets),
     Topic(TopicTrie),
     Headers(Vec<(Arguments, Target)>),
     OneOf(OneOf),
+}
+
+impl Rules {
+    fn filtered(&self, target: Target, binding: &Binding) -> Target {
+        match self {
+            Rules::OneOf(_) => target,
+            _ => FilteredTarget::around(target, binding, matches!(self, Rules::JmsTopic(_))),
+        }
+    }
 }
 
 /// The parts of a publish that decide about its route.
@@ -76,6 +90,8 @@ pub struct Publication<'a> {
     /// Returns a property by its name, such as `message_id`. Only called if the route includes an exchange that hashes
     /// a property.
     pub property: &'a dyn Fn(&str) -> Option<Bytes>,
+    /// For bindings with a selector or `noLocal`.
+    pub candidate: Candidate<'a>,
     /// A different number for each message. Exchanges of the type `x-random` choose a target by it.
     pub draw: u64,
     /// True for dead letters, which the broker may publish to `internal` exchanges.
@@ -153,6 +169,7 @@ impl Router {
         let rules = match info.rule().unwrap_or_default() {
             ExchangeKind::Direct => Rules::Direct(BTreeMap::new()),
             ExchangeKind::Fanout | ExchangeKind::FederationUpstream => Rules::Fanout(Targets::default()),
+            ExchangeKind::JmsTopic => Rules::JmsTopic(Targets::default()),
             ExchangeKind::Topic => Rules::Topic(TopicTrie::default()),
             ExchangeKind::Headers => Rules::Headers(Vec::new()),
             kind @ (ExchangeKind::ConsistentHash | ExchangeKind::ModulusHash | ExchangeKind::Random) => {
@@ -219,9 +236,10 @@ impl Router {
     pub(crate) fn add_binding(&mut self, vhost: &str, binding: &Binding, target: Target, version: MachineVersion) {
         let Some(exchange) = self.exchange_mut(vhost, &binding.source) else { return };
         exchange.bindings += 1;
+        let target = exchange.rules.filtered(target, binding);
         match &mut exchange.rules {
             Rules::Direct(keys) => keys.entry(binding.routing_key.clone()).or_default().add(target),
-            Rules::Fanout(targets) => targets.add(target),
+            Rules::Fanout(targets) | Rules::JmsTopic(targets) => targets.add(target),
             Rules::Topic(trie) => trie.add(&binding.routing_key, target),
             Rules::Headers(rules) => rules.push((binding.arguments.clone(), target)),
             Rules::OneOf(_) if gets_copies(binding, version) => exchange.copies.add(target),
@@ -233,6 +251,7 @@ impl Router {
         let Some(target) = self.target(vhost, &binding.destination) else { return };
         let Some(exchange) = self.exchange_mut(vhost, &binding.source) else { return };
         exchange.bindings = exchange.bindings.saturating_sub(1);
+        let target = exchange.rules.filtered(target, binding);
         match &mut exchange.rules {
             Rules::Direct(keys) => {
                 if let Some(targets) = keys.get_mut(&binding.routing_key) {
@@ -242,7 +261,7 @@ impl Router {
                     }
                 }
             }
-            Rules::Fanout(targets) => targets.remove(&target),
+            Rules::Fanout(targets) | Rules::JmsTopic(targets) => targets.remove(&target),
             Rules::Topic(trie) => trie.remove(&binding.routing_key, &target),
             Rules::OneOf(_) if gets_copies(binding, version) => exchange.copies.remove(&target),
             Rules::OneOf(targets) => targets.remove(binding, &target),
@@ -260,16 +279,17 @@ impl Router {
     /// The targets of all bindings of an exchange, without duplicates.
     pub(crate) fn targets_of(&self, vhost: &str, name: &str) -> BTreeSet<&Target> {
         let exchange = self.vhosts.get(vhost).and_then(|routes| routes.exchanges.get(name));
-        match exchange.map(|exchange| &exchange.rules) {
-            None => BTreeSet::new(),
+        let all: Vec<&Target> = match exchange.map(|exchange| &exchange.rules) {
+            None => Vec::new(),
             Some(Rules::Direct(keys)) => keys.values().flat_map(Targets::iter).collect(),
-            Some(Rules::Fanout(targets)) => targets.iter().collect(),
+            Some(Rules::Fanout(targets) | Rules::JmsTopic(targets)) => targets.iter().collect(),
             Some(Rules::Topic(trie)) => trie.targets().collect(),
             Some(Rules::Headers(rules)) => rules.iter().map(|(_, target)| target).collect(),
             Some(Rules::OneOf(targets)) => {
                 targets.iter().chain(exchange.into_iter().flat_map(|it| it.copies.iter())).collect()
             }
-        }
+        };
+        all.into_iter().map(Target::unfiltered).collect()
     }
 
     /// Names the first exchange or virtual host whose routes differ in `other`. Used to check invariants.
@@ -385,7 +405,7 @@ impl<'a> Walk<'a, '_> {
                     self.go(target);
                 }
             }
-            Rules::Fanout(targets) => targets.iter().for_each(|target| self.go(target)),
+            Rules::Fanout(targets) | Rules::JmsTopic(targets) => targets.iter().for_each(|target| self.go(target)),
             Rules::OneOf(targets) => targets.choose(self.publication).into_iter().for_each(|target| self.go(target)),
             Rules::Topic(trie) => {
                 for key in keys {
@@ -406,6 +426,8 @@ impl<'a> Walk<'a, '_> {
         match target {
             Target::Queue(id) => self.queues.push(*id),
             Target::Exchange(name) => self.onward.push(name),
+            Target::Filtered(filtered) if filtered.admits(self.publication.candidate) => self.go(&filtered.target),
+            Target::Filtered(_) => {}
         }
     }
 }

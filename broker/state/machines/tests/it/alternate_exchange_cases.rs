@@ -51,6 +51,7 @@ fn rescued_by(group: &Group<MetaMachine>, exchange: &str) -> String {
         routing_keys: &[b"nowhere"],
         headers: &Arguments::default,
         property: &|_| None,
+        candidate: Default::default(),
         draw: 0,
         by_broker: false,
     };

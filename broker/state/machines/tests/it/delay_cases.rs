@@ -247,6 +247,7 @@ fn routes(group: &Group<MetaMachine>, delay: i64) -> Vec<QueueId> {
         routing_keys: &[b"k"],
         headers: &headers,
         property: &|_| None,
+        candidate: Default::default(),
         draw: 0,
         by_broker: false,
     };

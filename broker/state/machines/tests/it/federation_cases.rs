@@ -126,6 +126,7 @@ fn a_message_is_collected_unless_it_has_made_its_hops_or_comes_from_the_downstre
             routing_keys: &[b"key"],
             headers: &|| Arguments::from([("x-received-from", trail.clone())]),
             property: &|_| None,
+            candidate: Default::default(),
             draw: 0,
             by_broker: false,
         };
@@ -168,6 +169,7 @@ fn an_exchange_that_picks_one_target_copies_to_links_once_the_version_is_raised(
                 routing_keys: &[&draw.to_be_bytes()],
                 headers: &Arguments::default,
                 property: &|_| None,
+                candidate: Default::default(),
                 draw,
                 by_broker: false,
             };

@@ -119,6 +119,7 @@ fn routed(group: &Group<MetaMachine>, vhost: &str, exchange: &str, key: &[u8]) -
         routing_keys: &[key],
         headers: &Arguments::default,
         property: &|_| None,
+        candidate: Default::default(),
         draw: 0,
         by_broker: false,
     };

@@ -56,6 +56,7 @@ fn route(
         routing_keys: &keys,
         headers: &|| headers.clone(),
         property: &|_| None,
+        candidate: Default::default(),
         draw: 0,
         by_broker: false,
     };

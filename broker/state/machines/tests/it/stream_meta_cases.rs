@@ -85,6 +85,7 @@ fn route(group: &Group<MetaMachine>, exchange: &str, key: &str) -> Vec<String> {
         routing_keys: &[key.as_bytes()],
         headers: &Arguments::default,
         property: &|_| None,
+        candidate: Default::default(),
         draw: 0,
         by_broker: false,
     };

@@ -103,6 +103,7 @@ fn routes_of(permit: Permit<'_>, will: &Message, vhost: &str, meta: &MetaMachine
         routing_keys: &[&will.routing_key],
         headers: &|| arguments_of(&properties.headers().ok().flatten().unwrap_or_default()),
         property: &|name| property_of(&properties, name),
+        candidate: holdfast_machines::Candidate::of(&properties),
         draw: cx.now.0,
         by_broker: false,
     };

@@ -43,6 +43,9 @@ impl MetaMachine {
                 self.add_trace_exchange(&vhost);
             }
             self.derive_routes();
+            if version >= MachineVersion::SELECTORS {
+                self.accounts = self.recounted_accounts();
+            }
             changes.push(Change::Version);
         }
         Ok(MetaReply::Done)

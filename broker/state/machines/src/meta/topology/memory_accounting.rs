@@ -10,7 +10,9 @@ use crate::field_table::{Arguments, Value};
 use crate::meta::command::{Binding, Destination};
 use crate::meta::machine::MetaMachine;
 use crate::meta::record_types::{Placement, QueueInfo};
+use crate::selector::parsed_bytes;
 use crate::tenant_memory_accounts::{MemoryAccounts, Owner};
+use crate::version::MachineVersion;
 
 // Machines refuse by these sizes, so a change needs a machine version.
 
@@ -56,10 +58,11 @@ impl Cost {
         Cost { groups, ..Cost::of_object(&queue.name, &queue.arguments) }
     }
 
-    pub fn of_binding(binding: &Binding) -> Cost {
+    pub fn of_binding(binding: &Binding, version: MachineVersion) -> Cost {
         let (Destination::Queue { name } | Destination::Exchange { name }) = &binding.destination;
         let names = (binding.source.len() + name.len() + binding.routing_key.len()) as u64;
-        Cost { bytes: BINDING_BYTES + COPIES * names + COPIES * bytes_of(&binding.arguments), groups: 0 }
+        let selector = if version >= MachineVersion::SELECTORS { parsed_bytes(&binding.arguments) as u64 } else { 0 };
+        Cost { bytes: BINDING_BYTES + selector + COPIES * names + COPIES * bytes_of(&binding.arguments), groups: 0 }
     }
 
     fn of_subscribers(subscribers: &BTreeSet<u64>) -> Cost {
@@ -220,7 +223,7 @@ impl MetaMachine {
                 new.charge(vhost, &object, cost);
             }
             for binding in state.bindings.values().flatten() {
-                new.charge(vhost, &binding.destination, Cost::of_binding(binding));
+                new.charge(vhost, &binding.destination, Cost::of_binding(binding, self.version));
             }
         }
         new

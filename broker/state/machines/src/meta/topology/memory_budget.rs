@@ -105,8 +105,11 @@ impl MetaMachine {
         let is_new = |vhost, queue: &str| self.vhost(vhost).is_some_and(|vhost| !vhost.queues.contains_key(queue));
         let (vhost, cost) = match command {
             MetaCommand::Bind { vhost, binding, .. } => {
-                let capacity =
-                    self.check_cost(self.owner_of(vhost, &binding.destination), Cost::of_binding(binding), *budget);
+                let capacity = self.check_cost(
+                    self.owner_of(vhost, &binding.destination),
+                    Cost::of_binding(binding, self.version),
+                    *budget,
+                );
                 return if capacity.is_err() && self.is_bound(vhost, binding) { Ok(()) } else { capacity };
             }
             MetaCommand::DeclareExchange { vhost, name, kind, arguments, .. }

@@ -232,7 +232,7 @@ impl MetaMachine {
         for destination in destinations {
             let Some(bindings) = state.bindings.get_mut(&destination) else { continue };
             for binding in bindings.extract_if(between(name, &destination), |_| true) {
-                self.accounts.release(vhost, &destination, Cost::of_binding(&binding));
+                self.accounts.release(vhost, &destination, Cost::of_binding(&binding, self.version));
             }
             if bindings.is_empty() {
                 state.bindings.remove(&destination);
@@ -258,6 +258,8 @@ impl MetaMachine {
         let destination = |target: &Target| match target {
             Target::Queue(queue) => Some(Destination::Queue { name: self.queue(*queue)?.name.clone() }),
             Target::Exchange(name) => Some(Destination::Exchange { name: name.clone() }),
+            // `targets_of` takes the filters off.
+            Target::Filtered(_) => None,
         };
         self.router.targets_of(vhost, name).into_iter().filter_map(destination).collect()
     }
@@ -297,7 +299,7 @@ impl MetaMachine {
         binding.arguments.0.sort();
         let bindings = self.vhost_mut(vhost)?.bindings.entry(binding.destination.clone()).or_default();
         if bindings.insert(binding.clone()) {
-            self.accounts.charge(vhost, &binding.destination, Cost::of_binding(&binding));
+            self.accounts.charge(vhost, &binding.destination, Cost::of_binding(&binding, self.version));
             self.router.add_binding(vhost, &binding, target, self.version);
         }
         Ok(MetaReply::Done)
@@ -341,7 +343,7 @@ impl MetaMachine {
     /// Removes a binding from the router. Returns its source if that is an auto-delete exchange without further
     /// bindings.
     fn unroute(&mut self, vhost: &str, binding: &Binding) -> Option<String> {
-        self.accounts.release(vhost, &binding.destination, Cost::of_binding(binding));
+        self.accounts.release(vhost, &binding.destination, Cost::of_binding(binding, self.version));
         self.router.remove_binding(vhost, binding, self.version);
         let auto_delete = self.exchange(vhost, &binding.source).is_ok_and(|exchange| exchange.auto_delete);
         (auto_delete && !self.router.is_source(vhost, &binding.source)).then(|| binding.source.clone())

@@ -1,0 +1,130 @@
+//! Selectors and `noLocal` on bindings: conditions that a message must meet besides the rule of its exchange.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use holdfast_amqp_codec::Properties;
+
+use super::binding_targets::Target;
+use crate::field_table::Value;
+use crate::meta::{Binding, ExchangeKind, MetaMachine, Refusal};
+use crate::selector::{ERLANG_ARGUMENT, MessageFields, NO_LOCAL_ARGUMENT, SELECTOR_ARGUMENT, Selector, SelectorError};
+use crate::{Machine, MachineVersion};
+
+/// What filters see of a message.
+#[derive(Clone, Copy, Default)]
+pub struct Candidate<'a> {
+    /// Without them, every selector counts as true.
+    pub properties: Option<&'a Properties>,
+    /// Whether the value of a [`NO_LOCAL_ARGUMENT`] names the publisher.
+    pub is_from: Option<&'a dyn Fn(&str) -> bool>,
+}
+
+impl<'a> Candidate<'a> {
+    /// A message that no client publishes just now.
+    pub fn of(properties: &'a Properties) -> Self {
+        Self { properties: Some(properties), is_from: None }
+    }
+}
+
+/// The arguments of a binding that filter.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Conditions {
+    selector: Option<Value>,
+    erlang_selector: Option<Value>,
+    no_local: Option<Value>,
+}
+
+impl Conditions {
+    fn of(binding: &Binding, is_jms_topic: bool) -> Option<Self> {
+        let get = |name| binding.arguments.get(name).cloned();
+        let erlang_selector = get(ERLANG_ARGUMENT).filter(|_| is_jms_topic);
+        let all = Self { selector: get(SELECTOR_ARGUMENT), erlang_selector, no_local: get(NO_LOCAL_ARGUMENT) };
+        Some(all).filter(|all| *all != Self::default())
+    }
+
+    fn are_texts(&self) -> bool {
+        [&self.selector, &self.erlang_selector, &self.no_local].into_iter().flatten().all(|it| it.as_text().is_some())
+    }
+
+    fn selectors(&self) -> Result<Box<[Selector]>, SelectorError> {
+        let jms = self.selector.iter().map(|it| Selector::parse(it.as_text().unwrap_or_default()));
+        let erlang = self.erlang_selector.iter().map(|it| Selector::parse_erlang(it.as_text().unwrap_or_default()));
+        jms.chain(erlang).collect()
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct FilteredTarget {
+    pub(crate) target: Target,
+    conditions: Conditions,
+    /// Derived from `conditions`. `None` if one is invalid, which selects nothing.
+    selectors: Option<Box<[Selector]>>,
+}
+
+impl FilteredTarget {
+    /// Returns the target itself if the binding has no filter.
+    pub(super) fn around(target: Target, binding: &Binding, is_jms_topic: bool) -> Target {
+        let Some(conditions) = Conditions::of(binding, is_jms_topic) else { return target };
+        Target::Filtered(Arc::new(Self { target, selectors: conditions.selectors().ok(), conditions }))
+    }
+
+    pub(super) fn admits(&self, candidate: Candidate<'_>) -> bool {
+        let excluded = self.conditions.no_local.as_ref().and_then(Value::as_text);
+        let selects = |it: &Selector| candidate.properties.is_none_or(|all| it.selects(&MessageFields::of(all, 0)));
+        !excluded.zip(candidate.is_from).is_some_and(|(client, is_from)| is_from(client))
+            && self.selectors.as_ref().is_some_and(|selectors| selectors.iter().all(selects))
+    }
+}
+
+impl Ord for FilteredTarget {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (&self.target, &self.conditions).cmp(&(&other.target, &other.conditions))
+    }
+}
+
+impl PartialOrd for FilteredTarget {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for FilteredTarget {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for FilteredTarget {}
+
+impl MetaMachine {
+    /// Gateways check this before they propose a binding, so that the grammar is no part of the machine version.
+    ///
+    /// # Errors
+    /// The binding has a filter that cannot work, or lacks one that its exchange needs.
+    pub fn check_binding_filter(&self, vhost: &str, binding: &Binding) -> Result<(), Refusal> {
+        let source = &binding.source;
+        let kind = self.exchange(vhost, source).ok().and_then(|exchange| exchange.rule()).unwrap_or_default();
+        let is_jms_topic = kind == ExchangeKind::JmsTopic;
+        let text = match Conditions::of(binding, is_jms_topic) {
+            None if !is_jms_topic => return Ok(()),
+            None => format!("a binding from '{source}' needs the argument {ERLANG_ARGUMENT} or {SELECTOR_ARGUMENT}"),
+            Some(_) if self.version() < MachineVersion::SELECTORS => {
+                "selectors and noLocal work once all members run this release: finish the upgrade first".to_owned()
+            }
+            Some(_)
+                if matches!(kind, ExchangeKind::ConsistentHash | ExchangeKind::ModulusHash | ExchangeKind::Random) =>
+            {
+                format!("exchange '{source}' picks one queue, so a filter would drop messages: select in the consumer")
+            }
+            Some(conditions) if !conditions.are_texts() => {
+                format!("the selector and {NO_LOCAL_ARGUMENT} of a binding must be strings")
+            }
+            Some(conditions) => match conditions.selectors() {
+                Ok(_) => return Ok(()),
+                Err(error) => error.to_string(),
+            },
+        };
+        Err(Refusal { code: 406, text })
+    }
+}
