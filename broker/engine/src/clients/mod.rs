@@ -51,6 +51,7 @@ pub(crate) struct Clients {
     pub(crate) consumers: Consumers,
     pub(crate) local_replicas: consumers::local_replica_reads::LocalPayloadCache,
     pub(crate) streams: Streams,
+    pub(crate) temporary_queues: adapters::openwire_advisories::TemporaryQueueWatch,
     pub(crate) mqtt: MqttSessions,
     pub(crate) jms_client_ids: adapters::jms::client_ids::ClientIds,
     deletions: Deletions,

@@ -1,4 +1,4 @@
-//! The types for the settings of the Kafka, MQTT and STOMP listeners.
+//! The types for the settings of the Kafka, MQTT, OpenWire and STOMP listeners.
 //!
 //! Also defines [`ListenerClient`], which holds the details of a newly connected client.
 
@@ -16,6 +16,7 @@ pub enum Protocol {
     WebStomp,
     Mqtt,
     WebMqtt,
+    OpenWire,
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Dispatches the connections of the Kafka, MQTT and STOMP listeners to the modules that serve these protocols.
+//! Dispatches the connections of the Kafka, MQTT, OpenWire and STOMP listeners to the modules that serve them.
 
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::external_or_internal::Caller;
@@ -15,6 +15,10 @@ pub(super) fn connected(member: &mut Member, conn: ConnId, client: ListenerClien
     match client.listener.protocol {
         Protocol::Kafka => member.kafka.connected(conn, client, &mut member.clients, &mut member.cx),
         Protocol::Stomp | Protocol::WebStomp => speaks(member, conn, AdapterKind::Stomp, client),
+        Protocol::OpenWire => {
+            member.clients.mqtt.memory.expect_jms_producers();
+            speaks(member, conn, AdapterKind::OpenWire, client);
+        }
         Protocol::Mqtt | Protocol::WebMqtt => {
             let limits = holdfast_mqtt::Limits {
                 max_expiry_s: client.listener.max_session_expiry_s,

@@ -22,6 +22,7 @@ impl Member {
 
     pub(crate) fn metadata_applied(&mut self, index: u64, leading: bool, effects: Vec<AnyEffect>) {
         self.cluster.freshness.record_applied(index);
+        self.clients.temporary_queues.refresh(&mut self.clients.connections, &self.cluster);
         for effect in effects {
             match effect {
                 AnyEffect::Meta(MetaEffect::Changed { change }) => self.metadata_changed(change),
@@ -123,6 +124,7 @@ impl Member {
 
     /// Catches up with the metadata after a start, and after a Raft snapshot of group 0.
     pub(crate) fn compare_with_metadata(&mut self) {
+        self.clients.temporary_queues.refresh(&mut self.clients.connections, &self.cluster);
         if self.cluster.metadata().is_some_and(|meta| meta.has_ended(self.cluster.local.boot())) {
             // A snapshot replaced the entry that ended this boot, so `metadata_changed` did not see the change.
             self.declared_dead();

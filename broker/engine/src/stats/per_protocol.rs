@@ -11,17 +11,24 @@ pub enum ClientProtocol {
     Kafka,
     Mqtt,
     Stomp,
+    OpenWire,
 }
 
 impl ClientProtocol {
-    pub const ALL: [Self; 5] = [Self::Amqp091, Self::Amqp10, Self::Kafka, Self::Mqtt, Self::Stomp];
+    pub const ALL: [Self; 6] = [Self::Amqp091, Self::Amqp10, Self::Kafka, Self::Mqtt, Self::Stomp, Self::OpenWire];
 
     /// `shown` is a name that lists show, such as `Web MQTT 5.0`.
     pub(crate) fn named(shown: &str) -> Self {
-        [("AMQP 1", Self::Amqp10), ("Kafka", Self::Kafka), ("MQTT", Self::Mqtt), ("STOMP", Self::Stomp)]
-            .into_iter()
-            .find_map(|(word, protocol)| shown.contains(word).then_some(protocol))
-            .unwrap_or_default()
+        [
+            ("AMQP 1", Self::Amqp10),
+            ("Kafka", Self::Kafka),
+            ("MQTT", Self::Mqtt),
+            ("STOMP", Self::Stomp),
+            ("OpenWire", Self::OpenWire),
+        ]
+        .into_iter()
+        .find_map(|(word, protocol)| shown.contains(word).then_some(protocol))
+        .unwrap_or_default()
     }
 
     pub fn label(self) -> &'static str {
@@ -31,6 +38,7 @@ impl ClientProtocol {
             Self::Kafka => "kafka",
             Self::Mqtt => "mqtt",
             Self::Stomp => "stomp",
+            Self::OpenWire => "openwire",
         }
     }
 }

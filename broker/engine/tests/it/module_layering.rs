@@ -373,6 +373,7 @@ const A_CALLER_IS_A_TYPE: &[Reserved] = &[
         code: &[
             "holdfast_mqtt",
             "holdfast_stomp",
+            "holdfast_openwire",
             "holdfast_amqp1",
             "Protocol::",
             "AdapterKind::",

@@ -23,7 +23,7 @@ use holdfast_server::network::fd_budget;
 use holdfast_server::run;
 use holdfast_server::security::passwords;
 
-/// A replicated message broker for AMQP, Kafka, MQTT and STOMP clients.
+/// A replicated message broker for AMQP, Kafka, MQTT, OpenWire and STOMP clients.
 #[derive(Parser)]
 #[command(name = "holdfast-broker", version, arg_required_else_help = true)]
 struct Cli {

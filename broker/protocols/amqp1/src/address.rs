@@ -5,6 +5,7 @@
 use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;
 use holdfast_session::adapter::Session;
+use holdfast_session::adapter::temporary_queues::TEMPORARY_PREFIX;
 use holdfast_session::jms::{self, Destinations};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode_str, percent_encode};
 
@@ -58,7 +59,7 @@ impl Address {
     /// Whether it ends with the client that waits for replies there.
     pub fn is_temporary_queue(&self) -> bool {
         let Self::Queue { name, is_created: false } = self else { return false };
-        ["amq.gen-", "amq.rabbitmq.reply-to."].iter().any(|start| name.as_str().starts_with(start))
+        ["amq.gen-", "amq.rabbitmq.reply-to.", TEMPORARY_PREFIX].iter().any(|start| name.as_str().starts_with(start))
     }
 
     /// `is_topic` says what a plain name means.

@@ -202,6 +202,7 @@ impl Amqp1 {
             }
             LinkEvent::TimedOut { through_tag } => self.time_out(channel, through_tag, session),
             LinkEvent::Closed => self.channel_ended(channel, None, session),
+            LinkEvent::TemporaryQueues(_) => {}
         }
     }
 }

@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
 use holdfast_session::Refusal;
-use holdfast_session::adapter::{Login, MqttLogin, Session};
+use holdfast_session::adapter::{Login, MqttLogin, Session, vhost_and_user};
 use holdfast_session::mqtt_engine_calls::{self, MqttCall, Will};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{
@@ -60,12 +60,6 @@ fn will_of(will: LastWill) -> Result<Will, MqttError> {
         return Err(Reason::TooLarge.because(format!("a will may have {MAX_WILL_BYTES} bytes")));
     }
     Ok(Will { message, retain, delay_s: will.will_delay_interval_sec.unwrap_or(0) })
-}
-
-/// Splits `vhost:user`, unless the engine finds a better colon. The names of ServiceAccounts have colons of their own.
-fn vhost_and_user(name: &str) -> (Option<&str>, &str) {
-    let at = name.find("system:serviceaccount:").map_or(name.rfind(':'), |at| name[..at].rfind(':'));
-    at.map_or((None, name), |at| (Some(&name[..at]), &name[at + 1..]))
 }
 
 impl Mqtt {

@@ -71,13 +71,6 @@ impl Stomp {
         let durable = if has_topics { self.durable_queue(frame, session)? } else { None };
         let local = durable.as_ref().and(self.client_id.as_deref()).map_or(FieldValue::Bool(true), FieldValue::text);
         let no_local = (frame.parsed("activemq.noLocal")? == Some(true)).then_some(local);
-        Ok(Consumer {
-            destinations,
-            durable,
-            selector: crate::headers::selector_of(frame)?,
-            no_local,
-            tag,
-            no_ack,
-        })
+        Ok(Consumer { destinations, durable, selector: crate::headers::selector_of(frame)?, no_local, tag, no_ack })
     }
 }

@@ -61,6 +61,12 @@ pub enum Mutant {
     PacketIdsRecovered,
     /// A STOMP client gets its receipt before a queue has stored the message.
     ReceiptTooEarly,
+    /// A send that an OpenWire client replays after a failover is stored again.
+    ReplayedSendStored,
+    /// A queue takes an OpenWire producer's next send for a replay.
+    NextSendTakenForReplay,
+    /// An OpenWire acknowledgement also removes the messages that are only prefetched.
+    AckTakesPrefetched,
     /// A drain ends before its deliveries have reached the client.
     DrainedTooEarly,
     /// Messages that an AMQP 1.0 client releases after its detach count as delivered.

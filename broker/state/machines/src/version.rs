@@ -180,6 +180,8 @@ impl MachineVersion {
     pub const TERM_HISTORIES: MachineVersion = MachineVersion(11);
     /// A checkpoint may record that its replica has freed bodies for an incoming Raft snapshot.
     pub const FREED_BODIES: MachineVersion = MachineVersion(13);
+    /// Queues keep the marks of JMS producers through a recovery.
+    pub const OPENWIRE: MachineVersion = MachineVersion(13);
     /// Members report their files and threads, the memory of queues, and what transactions hold.
     pub const RESOURCE_REPORTS: MachineVersion = MachineVersion(13);
     /// Adds the queues for JMS client ids and delivery delays, and the argument `x-activemq-dlq`.

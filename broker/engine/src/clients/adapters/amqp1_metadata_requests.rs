@@ -46,6 +46,7 @@ pub(in crate::clients) fn reply_to(call: LinkCall, gate: ClientGate<'_>, cluster
             }
             Reply::Done
         }
+        LinkCall::WatchTemporaryQueues => Reply::Done,
         LinkCall::Describe(name) => {
             Reply::Queue(queue_named(vhost, &name, cluster).and_then(|it| facts_of(it, cluster)))
         }

@@ -1,8 +1,9 @@
-//! Attaches the protocol adapter for STOMP, MQTT or AMQP 1.0 to a connection's session.
+//! Attaches the protocol adapter for STOMP, MQTT, OpenWire or AMQP 1.0 to a connection's session.
 
 use holdfast_amqp1::Amqp1;
 use holdfast_machines::MachineVersion;
 use holdfast_mqtt::Mqtt;
+use holdfast_openwire::OpenWire;
 use holdfast_session::mqtt_engine_calls::TAKEN_OVER;
 use holdfast_stomp::Stomp;
 
@@ -22,6 +23,11 @@ pub(in crate::clients) struct VersionRequirement {
 const OF_AMQP_1: VersionRequirement = VersionRequirement {
     version: MachineVersion::AMQP_1,
     refusal: "AMQP 1.0 is available once all members run this release",
+};
+
+const OF_OPENWIRE: VersionRequirement = VersionRequirement {
+    version: MachineVersion::OPENWIRE,
+    refusal: "OpenWire is available once all members run this release",
 };
 
 impl Client {
@@ -47,6 +53,10 @@ impl Connections {
         let Some(client) = self.connected.get_mut(&conn) else { return };
         match adapter {
             AdapterKind::Stomp => client.session.set_adapter(Box::new(Stomp::new(cx.wall_ms, cx.now.0)), listener),
+            AdapterKind::OpenWire => {
+                client.requirement = Some(&OF_OPENWIRE);
+                client.session.set_adapter(Box::new(OpenWire::new(cx.wall_ms, cx.now.0)), listener);
+            }
             AdapterKind::Mqtt(limits) => {
                 client.session.set_adapter(Box::new(Mqtt::new(limits, cx.wall_ms, cx.now.0)), listener);
             }

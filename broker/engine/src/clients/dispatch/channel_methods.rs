@@ -150,6 +150,11 @@ impl Clients {
                 );
                 Ok(())
             }
+            Call::Link(LinkCall::WatchTemporaryQueues) => {
+                self.temporary_queues.add(conn, &mut self.connections, cluster);
+                self.connections.reply(conn, channel, Reply::Done, cx);
+                Ok(())
+            }
             Call::Link(LinkCall::Browse(ref browse)) => {
                 let queue = gate?.queue_of(&call)?;
                 self.consumer_context().browse(conn, channel, queue, browse, cluster)

@@ -30,6 +30,7 @@ impl Clients {
     pub(crate) fn client_closed(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         self.end_session(conn, cluster, cx);
         self.hang_ups.forget(conn);
+        self.temporary_queues.remove(conn, &self.connections);
         memory_accounting::release_charge(&mut self.connections, conn);
         let Connections { connected, raw: sessionless, audit, entered, sums, .. } = &mut self.connections;
         if let Some(endpoint) =

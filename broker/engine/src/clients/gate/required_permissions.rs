@@ -70,6 +70,7 @@ impl<'a> PermissionCheck<'a> {
                 LinkCall::EnsureQueue(_)
                 | LinkCall::EnsureDeclared(_)
                 | LinkCall::CheckExchange(_)
+                | LinkCall::WatchTemporaryQueues
                 | LinkCall::Describe(_)
                 | LinkCall::Bindings { .. } => Self::Link(call),
             },

@@ -11,6 +11,7 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::convert_arguments_and_errors::{arguments_of, refusal_of};
 use crate::clients::adapters::jms;
+use crate::clients::adapters::openwire_advisories::record_creator;
 use crate::clients::gate::{ClientGate, PermittedQueue};
 use crate::clients::streams::refuse_for_stream;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};
@@ -64,6 +65,9 @@ pub(in crate::clients) fn declare(
     )?;
     let mut arguments = arguments_of(arguments);
     QueueType::drop_undefined(&mut arguments);
+    if let Some(endpoint) = connections.endpoint(conn).filter(|_| exclusive) {
+        record_creator(&name, &endpoint.identity.name, &mut arguments);
+    }
     cluster.metadata().map_or(Ok(()), |meta| meta.check_streams_exist(&arguments)).map_err(refusal_of)?;
     cluster.metadata().map_or(Ok(()), |meta| meta.check_message_groups_exist(&arguments)).map_err(refusal_of)?;
     if !durable || exclusive || auto_delete {

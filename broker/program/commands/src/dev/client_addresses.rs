@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use holdfast_server::config::listeners::{KAFKA, ListenerKind};
 
 use super::cluster_layout::{MemberPlan, RABBITMQ_PORTS};
-use super::mqtt_stomp_listeners;
+use super::protocol_listeners;
 
 pub(super) fn lines(members: &[MemberPlan]) -> Vec<String> {
     let mut lines = vec![
@@ -15,15 +15,16 @@ pub(super) fn lines(members: &[MemberPlan]) -> Vec<String> {
         line("AMQP 1.0", "", members.iter().map(|member| member.amqp)),
         line("Kafka", "bootstrap.servers=", members.iter().filter_map(|member| member.kafka)),
     ];
-    for (kind, _) in mqtt_stomp_listeners::kinds() {
+    for (kind, _) in protocol_listeners::kinds() {
         let all = members.iter().flat_map(|member| &member.listeners);
         let addresses: Vec<SocketAddr> = all.filter(|(it, _)| it.key == kind.key).map(|(_, at)| *at).collect();
         let name = match kind.key {
             "mqtt" => "MQTT",
             "stomp" => "STOMP",
+            "openwire" => "OpenWire",
             other => other,
         };
-        if !addresses.is_empty() || mqtt_stomp_listeners::is_default(kind) {
+        if !addresses.is_empty() || protocol_listeners::is_default(kind) {
             lines.push(line(name, "", addresses.into_iter()));
         }
     }

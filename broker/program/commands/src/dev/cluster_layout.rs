@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use holdfast_server::clock_and_randomness::random_u64;
-use holdfast_server::config::listeners::{KAFKA, ListenerConfig, ListenerKind};
+use holdfast_server::config::listeners::{KAFKA, ListenerConfig, ListenerKind, OPENWIRE};
 use holdfast_server::config::shovel_allowlists::ShovelsConfig;
 use holdfast_server::config::{Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, TlsFiles};
 use holdfast_server::fatal_error::{ExitKind, Failure};
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::DevArgs;
 use super::archive_options::Archives;
-use super::mqtt_stomp_listeners;
+use super::protocol_listeners;
 
 /// Distance from the AMQP ports to those of links, admin API and probes. There are fewer than ten members, so the
 /// ranges do not overlap.
@@ -31,7 +31,7 @@ const KAFKA_OFFSET: u16 = 10;
 const MANAGEMENT_OFFSET: u16 = 130;
 pub(super) const RABBITMQ_PORTS: (u16, u16) = (5672, 15672);
 /// Number of ports that a cluster uses, from its first one on.
-const BLOCK_PORTS: u16 = 140;
+const BLOCK_PORTS: u16 = 160;
 /// Where `--port 0` looks for free ports. Systems use higher ports for outgoing connections, and such a connection
 /// could take a port before the member starts.
 const FREE_PORTS: std::ops::Range<u16> = 10_000..32_000;
@@ -53,7 +53,7 @@ pub struct MemberPlan {
     pub http: SocketAddr,
     /// RabbitMQ's management API.
     pub management: SocketAddr,
-    pub listeners: mqtt_stomp_listeners::PlannedListeners,
+    pub listeners: protocol_listeners::PlannedListeners,
     pub config_file: PathBuf,
     pub data_dir: PathBuf,
 }
@@ -88,7 +88,7 @@ impl Layout {
             let mut config = member.config(tls, &cluster_id, args.workers, definitions.take());
             config.rabbitmq_compatibility = args.rabbitmq_compatibility.unwrap_or_default();
             config.activemq_compatibility = args.activemq_compatibility.then_some(true);
-            mqtt_stomp_listeners::add_to(&mut config, &member.listeners);
+            protocol_listeners::add_to(&mut config, &member.listeners);
             (config.archive, config.source) = (archives.own.clone(), source.take());
             let anonymous_user = args.listen.is_loopback().then(|| "guest".to_owned());
             config.clients.get_or_insert_default().anonymous_user.clone_from(&anonymous_user);
@@ -234,7 +234,10 @@ fn plan_member(args: &DevArgs, first: u16, dir: &Path, number: u16) -> Result<Me
         free(SocketAddr::new(args.listen, wanted), purpose)
     };
     let optional_port = |offset: u16, kind: &ListenerKind| {
-        let usual = (first == RABBITMQ_PORTS.0).then_some(SocketAddr::new(args.listen, kind.port + number));
+        // From the fourth member on, STOMP's usual ports are those of OpenWire.
+        let is_taken = kind.key == OPENWIRE.key && args.members > 3;
+        let usual =
+            (first == RABBITMQ_PORTS.0 && !is_taken).then_some(SocketAddr::new(args.listen, kind.port + number));
         usual.and_then(|address| free(address, kind.key).ok()).or_else(|| port(offset, kind.key).ok())
     };
     Ok(MemberPlan {
@@ -243,7 +246,7 @@ fn plan_member(args: &DevArgs, first: u16, dir: &Path, number: u16) -> Result<Me
         peer: port(PEER_OFFSET, "peer")?,
         admin: port(ADMIN_OFFSET, "admin")?,
         http: port(HTTP_OFFSET, "http")?,
-        listeners: mqtt_stomp_listeners::plan(args, port, optional_port)?,
+        listeners: protocol_listeners::plan(args, port, optional_port)?,
         management: match RABBITMQ_PORTS {
             (amqp, management) if amqp == first => free(SocketAddr::new(args.listen, management + number), MANAGEMENT)?,
             _ => port(MANAGEMENT_OFFSET, MANAGEMENT)?,

@@ -5,7 +5,7 @@ mod client_addresses;
 mod cluster_layout;
 mod example_commands;
 mod member_logs;
-mod mqtt_stomp_listeners;
+mod protocol_listeners;
 mod supervisor;
 
 use std::net::IpAddr;
@@ -31,7 +31,7 @@ pub struct DevArgs {
     /// Number of members.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=7))]
     pub members: u16,
-    /// AMQP port of the first member. The other listeners take ports up to 140 above it. 0 chooses free ports.
+    /// AMQP port of the first member. The other listeners take ports up to 160 above it. 0 chooses free ports.
     #[arg(long, default_value_t = 5672)]
     pub port: u16,
     /// Address to listen on.
@@ -46,9 +46,9 @@ pub struct DevArgs {
     /// Restart a member whose process exits unexpectedly.
     #[arg(long)]
     pub respawn: bool,
-    /// Listeners that must start, separated by commas, on ports counted from --port. MQTT and STOMP also start
-    /// without it, if their ports are free. Without a login, their clients on loopback are `guest`.
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = mqtt_stomp_listeners::names())]
+    /// Listeners that must start, separated by commas, on ports counted from --port. MQTT, STOMP and OpenWire also
+    /// start without it, if their ports are free. Without a login, their clients on loopback are `guest`.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = protocol_listeners::names())]
     pub listeners: Vec<String>,
     /// The RabbitMQ version to imitate: 3.13 or 4.3.
     #[arg(long, value_name = "VERSION", env = rabbitmq_compatibility::VARIABLE)]

@@ -37,12 +37,12 @@ pub(super) struct OwnListener {
     pub(super) is_turned_off: bool,
 }
 
-fn amqp_address(config: &Config) -> SocketAddr {
+pub(super) fn amqp_address(config: &Config) -> SocketAddr {
     config.listeners.amqp.address().unwrap_or((Ipv6Addr::UNSPECIFIED, 0).into())
 }
 
 /// Clients without credentials get in only while `guest` has the password that everybody knows.
-fn listener_for(account: &Account, listen: Listen) -> ListenerConfig {
+pub(super) fn listener_for(account: &Account, listen: Listen) -> ListenerConfig {
     ListenerConfig {
         listen: Some(listen),
         default_vhost: Some(account.vhost.clone()),

@@ -9,6 +9,7 @@
 //! - `kafka_listener`, `kafka_settings`: the listener for Kafka clients, and what the variables of Kafka's images mean.
 //! - `choose_data_dir`: where the data directory is.
 //! - `drop_root`: how the image for Compose gets a data directory that it can write.
+//! - `openwire_listener`: the listener for ActiveMQ's clients.
 //! - `plugin_listeners`: the listeners for STOMP and MQTT.
 //! - `prepare_data_dir`: the files that this command adds to the data directory.
 //! - `bootstrap_and_readiness`: what happens between the member's start and its first client.
@@ -21,6 +22,7 @@ mod env_vars;
 mod import_definitions;
 mod kafka_listener;
 pub(crate) mod kafka_settings;
+mod openwire_listener;
 mod plugin_listeners;
 mod prepare_data_dir;
 mod rabbitmq_conf_mapping;
@@ -101,6 +103,8 @@ pub struct SingleArgs {
     activemq_compatibility: bool,
     #[command(flatten)]
     kafka: kafka_listener::KafkaArgs,
+    #[command(flatten)]
+    openwire: openwire_listener::OpenWireArgs,
 }
 
 /// Runs the member until the process is told to stop.
@@ -140,6 +144,7 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
         let listen = Some(Listen::At(SocketAddr::new(ip, plugin.at.port)));
         config.set_listener(plugin.kind, ListenerConfig { listen, ..plugin.config.clone() });
     }
+    args.openwire.add_to(&mut config, &settings.account);
     config.add_clients_of(&environment)?;
     let kafka = KafkaSettings::apply(args.kafka.take_from(&mut config, &settings.account), is_in_image, &mut config);
     let prepare = || {

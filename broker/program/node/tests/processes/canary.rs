@@ -111,13 +111,14 @@ async fn the_canary_probes_each_listener_and_leaves_nothing_behind() {
     };
     restart(&mut members, 1, listening(program()));
     reports(&members, 1, "passing", "").await;
-    let table: [(&[u8], &str); 5] = [
+    let table: [(&[u8], &str); 6] = [
         (b"\x00\x53\x24", "AMQP 1.0"),
         // The response to Produce for the first partition ends with no errors, no text and no throttling.
         (b"\0\0\0\0\xff\xff\0\0\0\0", "kafka"),
         (b"RECEIPT", "stomp"),
         (b"\x40\x02\x00\x01", "mqtt"),
         (b"Sec-WebSocket-Accept", "webStomp"),
+        (b"\x1e\0\0\0\0\0\0\0\0\x02", "openwire"),
     ];
     for (bytes, listener) in table {
         let command = listening(muted(&members, bytes));

@@ -21,12 +21,13 @@ async fn dev_serves_each_protocol_where_it_says_and_stops_without_warnings() {
     command.env_remove("RUST_LOG").stderr(log.reopen().unwrap());
     let mut cluster = Cluster::start_by(command, &[]).await;
     let printed = cluster.printed_addresses().await;
-    let greetings: [(&str, &[u8], &[u8]); 5] = [
+    let greetings: [(&str, &[u8], &[u8]); 6] = [
         ("AMQP 0-9-1", b"AMQP\0\0\x09\x01", b"\x01\0\0"),
         ("AMQP 1.0", b"AMQP\x03\x01\0\0", b"AMQP\x03\x01\0\0"),
         ("Kafka", b"\0\0\0\x0a\0\x12\0\0\0\0\0\x07\0\0", b"\0\0"),
         ("MQTT", b"\x10\x0c\0\x04MQTT\x04\x02\0\0\0\0", b"\x20\x02\0\0"),
         ("STOMP", b"CONNECT\naccept-version:1.2\n\n\0", b"CONNECTED"),
+        ("OpenWire", b"\0\0\0\x0e\x01ActiveMQ\0\0\0\x0c\0", b"\0\0"),
     ];
     // These clients do not respond when they are closed, so their member outlives the others.
     let _clients = greetings.map(|(protocol, greeting, expected)| {
@@ -52,7 +53,7 @@ async fn a_taken_port_turns_a_protocol_off_unless_it_was_asked_for() {
     // Below the ports of `--port 0` and of outgoing connections, so no other test takes them meanwhile.
     let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
     let first =
-        (7000..9000u16).step_by(140).find(|&first| (first..first + 140).all(|port| bind(port).is_ok())).unwrap();
+        (7000..9000u16).step_by(160).find(|&first| (first..first + 160).all(|port| bind(port).is_ok())).unwrap();
     let _taken = [first + 10, first + 60].map(|port| bind(port).unwrap());
     let port = first.to_string();
     let args = ["--members", "1", "--port", port.as_str()];

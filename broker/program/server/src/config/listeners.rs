@@ -39,6 +39,9 @@ pub struct ListenerKind {
 pub const KAFKA: ListenerKind =
     ListenerKind { key: "kafka", shown: "kafka", protocol: Protocol::Kafka, port: 9092, has_tls: false };
 
+pub const OPENWIRE: ListenerKind =
+    ListenerKind { key: "openwire", shown: "openwire", protocol: Protocol::OpenWire, port: 61616, has_tls: false };
+
 pub const KINDS: &[ListenerKind] = &[
     KAFKA,
     ListenerKind { key: "kafkaTLS", shown: "kafka/ssl", port: 9093, has_tls: true, ..KAFKA },
@@ -68,6 +71,8 @@ pub const KINDS: &[ListenerKind] = &[
         port: 15676,
         has_tls: true,
     },
+    OPENWIRE,
+    ListenerKind { key: "openwireTLS", shown: "openwire/ssl", port: 61617, has_tls: true, ..OPENWIRE },
 ];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -22,6 +22,8 @@ pub enum LinkCall {
     EnsureDeclared(Box<Declaration>),
     /// Fails unless the exchange exists and the user may publish to it.
     CheckExchange(ShortStr),
+    /// Causes [`LinkEvent::TemporaryQueues`] now, and after each change.
+    WatchTemporaryQueues,
     /// → [`Reply::Queue`], also for the exclusive queue of another connection.
     Describe(ShortStr),
     /// → [`Reply::Bindings`]: those from exchanges that the user may read.
@@ -100,6 +102,8 @@ pub enum LinkEvent {
     SecretUpdated,
     /// On channel 0: whether publishers must wait.
     Blocked(bool),
+    /// On channel 0.
+    TemporaryQueues(std::sync::Arc<super::temporary_queues::TemporaryQueues>),
     /// A call has succeeded. With `is_last`, so have all calls of the channel.
     Replied {
         reply: Reply,

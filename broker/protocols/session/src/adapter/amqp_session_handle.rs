@@ -37,9 +37,20 @@ pub struct MqttLogin {
     pub login_name: String,
 }
 
+/// Splits `vhost:user`. The names of ServiceAccounts have colons of their own.
+pub fn vhost_and_user(name: &str) -> (Option<&str>, &str) {
+    let at = name.find("system:serviceaccount:").map_or(name.rfind(':'), |at| name[..at].rfind(':'));
+    at.map_or((None, name), |at| (Some(&name[..at]), &name[at + 1..]))
+}
+
 impl Session<'_> {
     pub fn config(&self) -> &Config {
         &self.connection.shared.config
+    }
+
+    /// Empty before the login.
+    pub fn user(&self) -> &str {
+        self.connection.user().map_or("", ShortStr::as_str)
     }
 
     pub fn now_us(&self) -> u64 {
@@ -101,6 +112,13 @@ impl Session<'_> {
         self.connection.shared.client.subscription_qos = qos;
     }
 
+    /// Gives a client that has not logged in yet more time, or less.
+    pub fn set_login_deadline(&mut self, at_us: u64) {
+        if let Phase::Start { deadline_us } = &mut self.connection.phase {
+            *deadline_us = at_us;
+        }
+    }
+
     /// 0 turns a direction off.
     pub fn set_heartbeats(&mut self, send_after_us: u64, lost_after_us: u64) {
         self.connection.heartbeat.set(send_after_us, lost_after_us);
@@ -131,8 +149,9 @@ impl Session<'_> {
 
     pub fn publish_with(&mut self, channel: u16, message: Message, routing: Routing) {
         let Message { exchange, routing_key, properties, body } = message;
-        let mandatory = routing == Routing::Mandatory;
-        let mark = if let Routing::Once(mark) = routing { Some(Box::new(mark)) } else { None };
+        let mandatory = matches!(routing, Routing::Mandatory | Routing::MandatoryOnce(_));
+        let mark =
+            if let Routing::Once(mark) | Routing::MandatoryOnce(mark) = routing { Some(Box::new(mark)) } else { None };
         let content = Content { exchange, routing_key, mandatory, immediate: false, properties, body, mark };
         self.accept(channel, Input::Publish(content));
     }

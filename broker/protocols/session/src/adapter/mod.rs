@@ -11,6 +11,7 @@
 //! | `amqp_session_handle`, `event` | what an adapter can do, and what it is told |
 //! | `amqp1_links` | more of both, for AMQP 1.0 |
 //! | `publisher` | publishes whose results are taken in order |
+//! | `temporary_queues` | the temporary destinations of other connections, for OpenWire |
 //! | `websocket` | the optional framing around an adapter's bytes |
 
 pub mod amqp1_links;
@@ -18,13 +19,14 @@ mod amqp_session_handle;
 pub(crate) mod driver;
 mod event;
 mod publisher;
+pub mod temporary_queues;
 mod websocket;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{Properties, ShortStr};
 
 use crate::{Needs, Refusal};
-pub use amqp_session_handle::{Login, MqttLogin, Session};
+pub use amqp_session_handle::{Login, MqttLogin, Session, vhost_and_user};
 pub use event::Event;
 pub use publisher::Publisher;
 
@@ -125,6 +127,7 @@ pub enum Routing {
     /// Without a route, the message causes [`amqp1_links::LinkEvent::Returned`].
     Mandatory,
     Once(crate::mqtt_engine_calls::Mark),
+    MandatoryOnce(crate::mqtt_engine_calls::Mark),
 }
 
 /// The settings of the listener through which a client has come.

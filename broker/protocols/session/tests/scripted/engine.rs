@@ -230,6 +230,7 @@ fn describe(call: &Call) -> String {
         Call::SelectTx => "tx".into(),
         Call::CommitTx { publishes, .. } => format!("commit {}", publishes.len()),
         Call::Link(LinkCall::EnsureQueue(name)) => format!("ensure {name}"),
+        Call::Link(LinkCall::EnsureDeclared(queue)) => format!("ensure {}", queue.name),
         Call::Link(LinkCall::CheckExchange(name)) => format!("check '{name}'"),
         Call::Link(LinkCall::Describe(name)) => format!("describe {name}"),
         Call::Link(LinkCall::Browse(it)) => {

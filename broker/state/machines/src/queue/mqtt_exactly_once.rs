@@ -1,4 +1,5 @@
-//! Deduplicates the QoS 2 (exactly once) messages that a queue receives from persistent MQTT sessions.
+//! Deduplicates the QoS 2 (exactly once) messages that a queue receives from persistent MQTT sessions, and the sends that
+//! OpenWire clients replay after a failover.
 //!
 //! Dropping any of this state can cause a duplicate, but never a loss. See docs/internals/decisions.md, "MQTT's QoS 2".
 
@@ -10,6 +11,8 @@ use crate::codec::{Message, codec_struct};
 use crate::ids::{MessageRef, QueueId};
 use crate::planted_bug;
 
+/// With this bit, [`Qos2Mark::session`] is no queue, but the digest of a JMS producer.
+pub const JMS_PRODUCER_BIT: u64 = 1 << 63;
 /// A queue that remembers more forgets the eighth of its publishers that were silent longest.
 pub const MAX_MARKS: u64 = 250_000;
 /// Twice what a client may have open. One publisher cannot displace the others.
@@ -51,6 +54,10 @@ pub struct LastQos2Mark {
 }
 
 impl LastQos2Mark {
+    pub fn is_of_jms_producer(&self) -> bool {
+        self.session.0 & JMS_PRODUCER_BIT != 0
+    }
+
     pub fn bytes(&self) -> u64 {
         self.weight * WEIGHT_BYTES + PUBLISHER_BYTES
     }
@@ -131,6 +138,13 @@ impl Qos2Marks {
             self.publishers.remove(&last.session);
             self.weight = self.weight.saturating_sub(last.weight);
         }
+    }
+
+    /// They never use a number again, so their marks stay true after a recovery. Returns whether there are any.
+    pub(super) fn keep_only_jms_producers(&mut self) -> bool {
+        self.publishers = self.publishers.split_off(&QueueId(JMS_PRODUCER_BIT));
+        self.weight = self.publishers.values().map(Publisher::weight).sum();
+        !self.publishers.is_empty()
     }
 
     pub(super) fn trim(&mut self, to_bytes: u64) {

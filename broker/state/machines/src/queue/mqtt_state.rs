@@ -13,7 +13,9 @@ use super::effect::{CancelReason, QueueEffect, QueueReply};
 use super::machine::QueueMachine;
 pub use super::mqtt_backlog_limits::{MIN_BACKLOG_BYTES, OfflineLimit};
 use super::mqtt_exactly_once::Qos2Marks;
-pub use super::mqtt_exactly_once::{LastQos2Mark, MANY_MARKS_BYTES, MAX_MARKS, Qos2ExchangeId, Qos2Mark};
+pub use super::mqtt_exactly_once::{
+    JMS_PRODUCER_BIT, LastQos2Mark, MANY_MARKS_BYTES, MAX_MARKS, Qos2ExchangeId, Qos2Mark,
+};
 use super::state::{EndedBy, Queue};
 use crate::codec::{Message, codec_enum, codec_struct};
 use crate::ids::{ConsumerId, MessageRef, QueueId, SessionId};
@@ -171,7 +173,7 @@ impl QueueMachine {
         self.mqtt.openings.clear();
         planted_bug!(PacketIdsRecovered => return);
         self.mqtt.sessions.values_mut().for_each(|open| open.received.clear());
-        self.mqtt.marks.clear();
+        self.mqtt.marks.retain(|_, marks| marks.keep_only_jms_producers());
     }
 
     pub fn mqtt_bytes(&self, id: QueueId) -> MqttBytes {

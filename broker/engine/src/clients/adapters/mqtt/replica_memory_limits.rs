@@ -1,5 +1,5 @@
 //! Limits the total memory that this member's queue replicas use for MQTT state: retained topics, unfinished QoS 2
-//! handshakes, and deduplication records.
+//! handshakes, and deduplication records. OpenWire's producers leave such records too.
 //!
 //! Each queue also has its own limits for them. The memory is charged to the queue's owner.
 //!
@@ -55,6 +55,7 @@ pub(crate) struct ReplicaMemory {
     /// The last queue that the walk has seen.
     cursor: QueueId,
     next_walk: Instant,
+    has_jms_producers: bool,
     warning: Option<String>,
     next_warning: Instant,
 }
@@ -85,6 +86,11 @@ impl ReplicaMemory {
             memory.count(queue, own_replica(queue, cluster).or(Some(transient)), cluster);
         }
         memory
+    }
+
+    /// The metadata do not show that there are any.
+    pub(crate) fn expect_jms_producers(&mut self) {
+        self.has_jms_producers = true;
     }
 
     pub(crate) fn of_qos_2(mut self) -> MemoryAccounts {
@@ -192,7 +198,9 @@ impl ReplicaMemory {
 
     /// The next part of the walk, including counted queues that were deleted since.
     fn next_queues(&mut self, cluster: &Cluster, cx: &Cx) -> BTreeSet<QueueId> {
-        let is_used = |meta: &&MetaMachine| meta.mqtt_memory_accounts().total() > 0 || !self.queues.is_empty();
+        let is_used = |meta: &&MetaMachine| {
+            meta.mqtt_memory_accounts().total() > 0 || !self.queues.is_empty() || self.has_jms_producers
+        };
         let Some(meta) = cluster.metadata().filter(is_used).filter(|_| cx.now >= self.next_walk) else {
             return BTreeSet::new();
         };
@@ -224,7 +232,11 @@ impl ReplicaMemory {
         if held < MANY_MARKS_BYTES && self.marks.admits(counted.owner(), 1, max / 2) {
             return None;
         }
-        let all = machine.last_marks(queue).filter(|last| is_settled(last.session, cluster));
+        // Nobody says when a JMS producer is done, so the half that was silent longest counts as settled.
+        let (producers, sessions): (Vec<_>, Vec<_>) =
+            machine.last_marks(queue).partition(LastQos2Mark::is_of_jms_producer);
+        let sessions = sessions.into_iter().filter(|last| is_settled(last.session, cluster));
+        let all = sessions.chain(producers[..producers.len() / 2].iter().copied());
         let settled: Vec<LastQos2Mark> = all.take(FORGOTTEN_AT_ONCE).collect();
         let needed = held.saturating_sub(settled.iter().map(LastQos2Mark::bytes).sum());
         if settled.len() < FORGOTTEN_AT_ONCE {

@@ -6,6 +6,7 @@
 mod amqp1;
 mod kafka;
 mod mqtt;
+mod openwire;
 mod stomp;
 mod transport;
 
@@ -70,8 +71,10 @@ impl Target {
         version: MachineVersion,
         awaited: &mut &'static str,
     ) -> Result<(), ProbeError> {
-        // All these protocols came with one version, which an update holds back until the canary has passed.
-        if version < MachineVersion::KAFKA {
+        // An update holds the version back until the canary has passed.
+        let needed =
+            if self.protocol == Some(Protocol::OpenWire) { MachineVersion::OPENWIRE } else { MachineVersion::KAFKA };
+        if version < needed {
             return Ok(());
         }
         let mut transport = Transport::new(self.listener.connect(login).await?);
@@ -85,6 +88,7 @@ impl Target {
         let mut probe = Probe { transport, login, body, has_topics, awaited };
         match self.protocol {
             None => amqp1::run(&mut probe).await?,
+            Some(Protocol::OpenWire) => openwire::run(&mut probe).await?,
             Some(Protocol::Kafka) => kafka::run(&mut probe).await?,
             Some(Protocol::Mqtt | Protocol::WebMqtt) => mqtt::run(&mut probe).await?,
             Some(Protocol::Stomp | Protocol::WebStomp) => stomp::run(&mut probe).await?,

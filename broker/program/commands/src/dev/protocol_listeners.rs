@@ -1,4 +1,4 @@
-//! Plans the MQTT and STOMP listeners of a local development cluster (`holdfast-broker dev`).
+//! Plans the MQTT, OpenWire and STOMP listeners of a local development cluster (`holdfast-broker dev`).
 
 use std::net::SocketAddr;
 
@@ -12,9 +12,9 @@ use super::DevArgs;
 
 pub type PlannedListeners = Vec<(&'static ListenerKind, SocketAddr)>;
 
-/// Each with the distance of its ports from those of AMQP.
+/// Each with the distance of its ports from those of AMQP. The members' own ports are between the two ranges.
 pub(super) fn kinds() -> impl Iterator<Item = (&'static ListenerKind, u16)> {
-    KINDS.iter().filter(|kind| kind.protocol != KAFKA.protocol).zip((20..100).step_by(10))
+    KINDS.iter().filter(|kind| kind.protocol != KAFKA.protocol).zip((20..100).chain(140..).step_by(10))
 }
 
 pub(super) fn names() -> PossibleValuesParser {
@@ -25,7 +25,7 @@ pub(super) fn names() -> PossibleValuesParser {
 /// listen on every address, where clients without a login must not become `guest`.
 pub(super) fn is_default(kind: &ListenerKind) -> bool {
     let configured = std::env::var(VARIABLE).ok().and_then(|text| serde_json::from_str::<Value>(&text).ok());
-    matches!(kind.key, "mqtt" | "stomp") && configured.is_none_or(|all| all.get(kind.key).is_none())
+    matches!(kind.key, "mqtt" | "stomp" | "openwire") && configured.is_none_or(|all| all.get(kind.key).is_none())
 }
 
 /// A listener that `--listeners` names needs its `port`. A default one stays off without an `optional_port`.

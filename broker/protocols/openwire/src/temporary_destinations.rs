@@ -1,0 +1,166 @@
+//! Temporary queues and topics, and the advisories without which clients refuse to send to them.
+//!
+//! Each is an exclusive queue `jms-temp-KIND:NAME:CONNECTION`. That of a topic stays empty, and only shows that the topic
+//! exists. The client chooses `NAME`, and creates it again after a failover, when its stale connection may still have
+//! the old queue. So one destination can have several queues, and each gets its messages.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
+use holdfast_session::adapter::Session;
+use holdfast_session::adapter::temporary_queues::{TEMPORARY_PREFIX, TemporaryQueues};
+
+use crate::codec::{
+    BodyKind, Command, ConsumerId, Destination, DestinationChange, DestinationInfo, DestinationKind, Dispatch,
+    JmsMessage,
+};
+use crate::connection::CONTROL_CHANNEL;
+use crate::destinations::delete_unused;
+use crate::error::{Class, JmsError, quoted};
+use crate::message_conversion::generated_id;
+
+const QUEUE_ADVISORIES: &str = "ActiveMQ.Advisory.TempQueue";
+const TOPIC_ADVISORIES: &str = "ActiveMQ.Advisory.TempTopic";
+/// A client needs one, and its application rarely another.
+const MAX_WATCHERS: usize = 8;
+const ENTRY_BYTES: usize = 320;
+
+/// A consumer of advisories.
+#[derive(Debug)]
+struct Watcher {
+    id: ConsumerId,
+    topics: BTreeSet<&'static str>,
+    sent: i64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct TemporaryDestinations {
+    /// Those of the whole virtual host.
+    queues: Arc<TemporaryQueues>,
+    /// The stems of those that this connection has created.
+    own: BTreeSet<String>,
+    watchers: Vec<Watcher>,
+}
+
+/// What the names of a destination's queues have in common.
+fn stem_of(destination: &Destination) -> String {
+    let kind = if destination.kind == DestinationKind::TemporaryQueue { "queue" } else { "topic" };
+    format!("{TEMPORARY_PREFIX}{kind}:{}", destination.name())
+}
+
+fn queue_name(destination: &Destination, session: &Session) -> Result<ShortStr, JmsError> {
+    ShortStr::new(format!("{}:{:016x}", stem_of(destination), session.config().tag_seed))
+        .map_err(|_| Class::InvalidDestination.error("the name of a temporary destination has at most 223 bytes"))
+}
+
+/// `None` unless the destination consists of the advisory topics that are served.
+pub(crate) fn advisory_topics(destination: &Destination) -> Option<BTreeSet<&'static str>> {
+    let served = |name: &str| {
+        let name = name.strip_prefix("topic://").unwrap_or(name);
+        [QUEUE_ADVISORIES, TOPIC_ADVISORIES].into_iter().find(|topic| *topic == name)
+    };
+    (destination.kind == DestinationKind::Topic).then(|| destination.name().split(',').map(served).collect())?
+}
+
+impl Watcher {
+    fn advise(&mut self, stem: &str, change: DestinationChange, session: &mut Session) {
+        let (kind, topic, name) = match stem.strip_prefix(TEMPORARY_PREFIX).and_then(|rest| rest.split_once(':')) {
+            Some(("queue", name)) => (DestinationKind::TemporaryQueue, QUEUE_ADVISORIES, name),
+            Some(("topic", name)) => (DestinationKind::TemporaryTopic, TOPIC_ADVISORIES, name),
+            _ => return,
+        };
+        let Some(changed) = Destination::checked(kind, name).filter(|_| self.topics.contains(topic)) else { return };
+        self.sent += 1;
+        let destination = Some(Destination::new(DestinationKind::Topic, topic));
+        let advisory = DestinationInfo { destination: Some(changed), change, ..Default::default() };
+        let message = JmsMessage {
+            kind: BodyKind::Empty,
+            id: Some(generated_id(session.config().tag_seed, self.sent)),
+            destination: destination.clone(),
+            jms_type: Some("Advisory".to_owned()),
+            advisory: Some(advisory),
+            ..JmsMessage::default()
+        };
+        let (consumer, message) = (Some(self.id.clone()), Some(message.into()));
+        let dispatch = Dispatch { consumer, destination, message, ..Dispatch::default() };
+        session.write_delivery(&Command::Dispatch(dispatch).encode());
+    }
+}
+
+impl TemporaryDestinations {
+    pub fn declare(&self, destination: &Destination, session: &mut Session) -> Result<(), JmsError> {
+        let declare = Method::QueueDeclare {
+            queue: queue_name(destination, session)?,
+            passive: false,
+            durable: false,
+            exclusive: true,
+            auto_delete: false,
+            no_wait: false,
+            arguments: FieldTable::default(),
+        };
+        session.send(CONTROL_CHANNEL, declare);
+        Ok(())
+    }
+
+    pub fn add_own(&mut self, destination: &Destination) {
+        self.own.insert(stem_of(destination));
+    }
+
+    pub fn delete(&mut self, destination: &Destination, session: &mut Session) -> Result<(), JmsError> {
+        if self.own.remove(&stem_of(destination)) {
+            delete_unused(queue_name(destination, session)?, session);
+        }
+        Ok(())
+    }
+
+    pub fn own_queue(&self, destination: &Destination, session: &Session) -> Result<ShortStr, JmsError> {
+        if !self.own.contains(&stem_of(destination)) {
+            let text = format!("only the connection that created {} can consume from it", quoted(destination.name()));
+            return Err(Class::InvalidDestination.error(text));
+        }
+        queue_name(destination, session)
+    }
+
+    /// The newest is the last. There is none if the destination was deleted.
+    pub fn queues_of(&self, destination: &Destination) -> &[ShortStr] {
+        self.queues.by_stem.get(&stem_of(destination)).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn watch(
+        &mut self,
+        id: ConsumerId,
+        topics: BTreeSet<&'static str>,
+        session: &mut Session,
+    ) -> Result<(), JmsError> {
+        if self.watchers.len() >= MAX_WATCHERS {
+            let text = format!("a connection has at most {MAX_WATCHERS} consumers of advisories: close one");
+            return Err(Class::ResourceAllocation.error(text));
+        }
+        let mut watcher = Watcher { id, topics, sent: 0 };
+        self.queues.by_stem.keys().for_each(|stem| watcher.advise(stem, DestinationChange::Add, session));
+        self.watchers.push(watcher);
+        Ok(())
+    }
+
+    pub fn is_watcher(&self, id: &ConsumerId) -> bool {
+        self.watchers.iter().any(|watcher| watcher.id == *id)
+    }
+
+    pub fn remove_watchers(&mut self, is_removed: impl Fn(&ConsumerId) -> bool) {
+        self.watchers.retain(|watcher| !is_removed(&watcher.id));
+    }
+
+    pub fn update(&mut self, queues: Arc<TemporaryQueues>, session: &mut Session) {
+        for stem in &queues.changed {
+            let exists = queues.by_stem.contains_key(stem);
+            let change = if exists { DestinationChange::Add } else { DestinationChange::Remove };
+            self.watchers.iter_mut().for_each(|watcher| watcher.advise(stem, change, session));
+        }
+        self.queues = queues;
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        (self.own.len() + self.watchers.len()) * ENTRY_BYTES
+    }
+}

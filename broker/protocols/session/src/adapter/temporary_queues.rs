@@ -1,0 +1,28 @@
+//! The list of a virtual host's temporary JMS destinations, for clients that must know those of other connections.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use holdfast_amqp_codec::ShortStr;
+
+use super::amqp1_links::LinkEvent;
+use crate::Connection;
+
+/// The list has the exclusive queues whose names begin with this.
+pub const TEMPORARY_PREFIX: &str = "jms-temp-";
+
+/// All connections of a member and virtual host share one.
+#[derive(Debug, Default)]
+pub struct TemporaryQueues {
+    /// A stem is a name up to its last colon. The oldest queue of each comes first.
+    pub by_stem: BTreeMap<String, Vec<ShortStr>>,
+    /// The stems that have come or gone since the last list.
+    pub changed: Vec<String>,
+}
+
+impl Connection {
+    pub fn set_temporary_queues(&mut self, queues: Arc<TemporaryQueues>) {
+        self.shared.notify_link(0, LinkEvent::TemporaryQueues(queues));
+        self.drive();
+    }
+}
