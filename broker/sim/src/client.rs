@@ -9,6 +9,7 @@ mod amqp1;
 mod consumer_acks;
 mod long_ttl_queue;
 mod message_mover;
+mod openwire;
 mod poison_messages;
 mod producer;
 mod queue_churn_and_get;
@@ -32,6 +33,7 @@ use crate::rng::Rng;
 
 pub use amqp1::{AMQP1_QUEUES, JMS_QUEUE};
 pub use long_ttl_queue::TTL_QUEUE;
+pub use openwire::OPENWIRE_QUEUES;
 pub use poison_messages::{DEAD_LETTER_QUEUE, DELIVERY_LIMIT, POISONED, PoisonHandling};
 pub use stomp_mqtt::{MQTT_QUEUES, STOMP_QUEUE};
 pub use two_connection_mover::Relay;
@@ -158,6 +160,7 @@ pub struct Client {
     /// The program of a client without a ledger. Most of the fields above are then unused.
     model_client: Option<ModelClient>,
     amqp1: amqp1::Amqp1State,
+    openwire: openwire::OpenWireState,
     speech: stomp_mqtt::StompMqttState,
     shared_model: Rc<RefCell<SharedModel>>,
 }
@@ -179,6 +182,7 @@ impl Client {
         Self {
             model_client,
             amqp1: amqp1::Amqp1State::default(),
+            openwire: Default::default(),
             speech: Default::default(),
             shared_model: shared_model.clone(),
             id,
@@ -295,7 +299,9 @@ impl Client {
         if self.speaks_amqp1() {
             self.greet_in_amqp1();
         }
-        if self.protocol().is_some() {
+        if self.speaks_openwire() {
+            self.greet_in_openwire();
+        } else if self.protocol().is_some() {
             self.greet_in_stomp_or_mqtt();
         }
     }
@@ -347,6 +353,10 @@ impl Client {
             self.complaint = self.received_in_amqp1(now_us, &bytes, ledger).err().map(|Violation(what)| what);
             return;
         }
+        if self.speaks_openwire() {
+            self.complaint = self.received_in_openwire(now_us, &bytes, ledger).err().map(|Violation(what)| what);
+            return;
+        }
         if self.protocol().is_some() {
             self.complaint = self.received_in_stomp_or_mqtt(now_us, &bytes, ledger).err().map(|Violation(what)| what);
             return;
@@ -392,6 +402,9 @@ impl Client {
         }
         if self.speaks_amqp1() {
             return self.tick_in_amqp1(now_us, ledger);
+        }
+        if self.speaks_openwire() {
+            return self.tick_in_openwire(now_us, ledger);
         }
         if self.protocol().is_some() {
             return self.tick_in_stomp_or_mqtt(now_us, ledger);

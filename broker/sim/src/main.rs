@@ -32,6 +32,8 @@ enum ProfileName {
     Storm,
     /// STOMP and MQTT clients, while members die and leaders change.
     Dialects,
+    /// The same with OpenWire clients, which replay their sends.
+    Openwire,
     /// The same with clients of AMQP 1.0.
     Amqp1,
     /// Work takes time, and members get far too much of it.
@@ -151,6 +153,7 @@ impl Arguments {
             (None, Some(ProfileName::Small)) => Profile::Small,
             (None, Some(ProfileName::Rot)) => Profile::Rot,
             (None, Some(ProfileName::Dialects)) => Profile::Dialects,
+            (None, Some(ProfileName::Openwire)) => Profile::OpenWire,
             (None, Some(ProfileName::Amqp1)) => Profile::Amqp1,
             (None, Some(ProfileName::Overload)) => Profile::Overload,
             (None, Some(ProfileName::Slow)) => Profile::Slow,
@@ -201,6 +204,7 @@ impl Arguments {
             | ProfileName::Mixed
             | ProfileName::Rot
             | ProfileName::Dialects
+            | ProfileName::Openwire
             | ProfileName::Amqp1
             | ProfileName::Overload
             | ProfileName::Slow

@@ -156,6 +156,12 @@ mutations! {
     PacketIdsRecovered,
     /// A STOMP client gets its receipt before a queue has stored the message.
     ReceiptTooEarly,
+    /// A send that an OpenWire client replays after a failover is stored again.
+    ReplayedSendStored,
+    /// A queue takes an OpenWire producer's next send for a replay.
+    NextSendTakenForReplay,
+    /// An OpenWire acknowledgement also removes the messages that are only prefetched.
+    AckTakesPrefetched,
     /// A drain ends before its deliveries have reached the client.
     DrainedTooEarly,
     /// Messages that a JMS client releases after its detach count towards the delivery limit.
@@ -435,6 +441,7 @@ impl Mutation {
             Self::ReceiptTooEarly | Self::PacketIdsForgotten => Profile::Dialects,
             Self::ExchangeStoredTwice | Self::ExchangesConfused | Self::PacketIdsRecovered => Profile::Dialects,
             Self::DrainedTooEarly | Self::DrainedBeforeSearch | Self::LateReleaseCounted => Profile::Amqp1,
+            Self::ReplayedSendStored | Self::NextSendTakenForReplay | Self::AckTakesPrefetched => Profile::OpenWire,
             Self::DeadLetterTwice => Profile::Fault(32),
             Self::OwnClockTrusted => Profile::Fault(24),
             Self::LeaseNotRenewed => Profile::Fault(3),

@@ -27,6 +27,8 @@ pub enum Profile {
     Storm,
     /// STOMP and MQTT clients, while members die and leaders change.
     Dialects,
+    /// The same with OpenWire clients, which replay their sends.
+    OpenWire,
     /// The same with clients of AMQP 1.0.
     Amqp1,
     /// Work takes time, and members get far too much of it.
@@ -154,6 +156,7 @@ impl Profile {
             Self::Mixed => mixed(&mut rng),
             Self::Rot => rot(&mut rng),
             Self::Dialects => stomp_mqtt(&mut rng),
+            Self::OpenWire => openwire(&mut rng),
             Self::Amqp1 => amqp1(&mut rng),
             Self::Overload => crate::overload::plan(&mut rng),
             Self::Slow => crate::slow_members::plan(&mut rng),
@@ -183,6 +186,7 @@ impl Profile {
             Self::Mixed => "--profile mixed".to_owned(),
             Self::Rot => "--profile rot".to_owned(),
             Self::Dialects => "--profile dialects".to_owned(),
+            Self::OpenWire => "--profile openwire".to_owned(),
             Self::Amqp1 => "--profile amqp1".to_owned(),
             Self::Overload => "--profile overload".to_owned(),
             Self::Slow => "--profile slow".to_owned(),
@@ -286,6 +290,14 @@ fn small(rng: &mut Rng) -> Plan {
 fn stomp_mqtt(rng: &mut Rng) -> Plan {
     let pair = |queue| [producer(queue, rng.range(3, 12)), consumer(queue, rng.range(1, 30) as u16)];
     let clients: Vec<_> = MQTT_QUEUES.into_iter().chain([STOMP_QUEUE]).flat_map(pair).collect();
+    let plan = small(rng);
+    Plan { faults: faults::client_faults(rng, clients.len(), plan.faults_us, false), clients, min_in_sync: 0, ..plan }
+}
+
+fn openwire(rng: &mut Rng) -> Plan {
+    let three =
+        |queue| [producer(queue, rng.range(3, 12)), consumer(queue, rng.range(2, 30) as u16), consumer(queue, 0)];
+    let clients: Vec<_> = crate::client::OPENWIRE_QUEUES.into_iter().flat_map(three).collect();
     let plan = small(rng);
     Plan { faults: faults::client_faults(rng, clients.len(), plan.faults_us, false), clients, min_in_sync: 0, ..plan }
 }

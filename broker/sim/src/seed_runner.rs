@@ -132,6 +132,7 @@ impl Campaign {
         let outcome = self.play(|seed| Run { seed, ..run.clone() }.play(None), true);
         let name = match run.profile {
             Profile::Dialects => "sim PROFILE=dialects",
+            Profile::OpenWire => "sim PROFILE=openwire",
             Profile::Amqp1 => "sim PROFILE=amqp1",
             Profile::Overload => "sim PROFILE=overload",
             Profile::Slow => "sim PROFILE=slow",

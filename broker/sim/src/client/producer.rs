@@ -51,6 +51,9 @@ impl Client {
         if self.speaks_amqp1() {
             return self.publish_in_amqp1(id, &body);
         }
+        if self.speaks_openwire() {
+            return self.publish_in_openwire(id, body.into());
+        }
         if self.protocol().is_some() {
             return self.publish_in_stomp_or_mqtt(id, body.into());
         }

@@ -46,6 +46,7 @@ impl Client {
     pub fn protocol(&self) -> Option<Protocol> {
         match self.queue.as_str() {
             STOMP_QUEUE => Some(Protocol::Stomp),
+            _ if self.speaks_openwire() => Some(Protocol::OpenWire),
             queue => MQTT_QUEUES.contains(&queue).then_some(Protocol::Mqtt),
         }
     }

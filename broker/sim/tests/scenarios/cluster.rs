@@ -52,6 +52,11 @@ fn stomp_and_mqtt_clients_lose_nothing_that_was_acknowledged() {
 }
 
 #[test]
+fn openwire_clients_have_each_replayed_send_stored_once() {
+    passes(Profile::OpenWire, 1);
+}
+
+#[test]
 fn amqp1_clients_get_what_accepted_credit_and_drain_promise() {
     passes(Profile::Amqp1, 1);
 }
