@@ -31,7 +31,7 @@ SPECIAL_E2E = {"operator-upgrade": "make e2e-upgrade"} | {case: f"make e2e CASE=
 # These queue millions of messages, or open 1,000 connections a second. The test build and its clients are too slow.
 SPECIAL_DRILLS = {fault: f"make drill FAULT={fault} BUILD=release" for fault in ["30", "31", "long-queue", "restart", "restart-long"]}
 # The other profiles of the simulator get 20 seeds.
-SEEDS = dict.fromkeys(["mixed", "dialects", "amqp1", "shovels", "streams", "kafka", "transactions"], 200) | {"slow": 120, "clients": 50}
+SEEDS = dict.fromkeys(["mixed", "dialects", "amqp1", "openwire", "shovels", "streams", "kafka", "transactions"], 200) | {"slow": 120, "clients": 50}
 
 
 def listed(pattern: str, *command: str) -> list[str]:

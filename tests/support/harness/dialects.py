@@ -14,7 +14,7 @@ from harness import HOST, TIMEOUT, brokers
 
 # Connections from this address must send a PROXY header.
 PROXY = "127.0.0.9"
-LISTENERS = "stomp,stomps,webStomp,webStompTLS,mqtt,mqtts,webMqtt,webMqttTLS"
+LISTENERS = "stomp,stomps,webStomp,webStompTLS,mqtt,mqtts,webMqtt,webMqttTLS,openwire,openwireTLS"
 ENVIRONMENT = {
     "HOLDFAST_PROXY_PROTOCOL": json.dumps({"from": [f"{PROXY}/32"]}),
     "HOLDFAST_LISTENERS": json.dumps(

@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from proton import Message
 from proton.utils import BlockingConnection
 
-from harness import HOST, TIMEOUT, brokers
+from harness import HOST, TIMEOUT, brokers, openwire
 from harness.brokers import until
 from harness.dialects import Case
 
@@ -17,7 +17,7 @@ COUNTERS = "holdfast_messages_received_total", "holdfast_messages_delivered_tota
 
 class Metrics(Case):
     def setUp(self) -> None:
-        self.cluster, self.host = brokers.holdfast("metrics", 1, ["--listeners", "mqtt,stomp"]), "/"
+        self.cluster, self.host = brokers.holdfast("metrics", 1, ["--listeners", "mqtt,stomp,openwire"]), "/"
 
     def series(self, prefix: str) -> dict[str, float]:
         with urllib.request.urlopen(f"http://{self.cluster.members()[0]['http']}/metrics", timeout=TIMEOUT) as response:
@@ -58,6 +58,12 @@ class Metrics(Case):
             device = self.mqtt()
             device.subscribe("t")
             device.publish("t", "m")
+        with self.counted("openwire"):
+            jms = self.enterContext(contextlib.closing(openwire.Connection(self.port("openwire"))))
+            jms.log_in("guest", "guest")
+            jms.consume(openwire.Destination("openwire"))
+            jms.send(openwire.Destination("openwire"))
+            jms.acknowledge(jms.receive())
         with self.counted("stomp"):
             client = self.stomp()
             client.do("subscribe", "/amq/queue/stomp", "s")

@@ -60,7 +60,7 @@ class WithProviders(Tenant):
 
     @staticmethod
     def guarded_cluster() -> brokers.Holdfast:
-        return brokers.holdfast("providers", 3, ["--listeners", "mqtt,mqtts,stomp"], running().environment)
+        return brokers.holdfast("providers", 3, ["--listeners", "mqtt,mqtts,stomp,openwire"], running().environment)
 
     def add(self, user: str, tags: str) -> None:
         self.cluster.api("PUT", "users", user, body={"password_hash": "", "tags": [tags, *self.tag.split()], **self.fields})

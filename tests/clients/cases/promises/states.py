@@ -11,8 +11,9 @@ from proton import Message, ulong
 
 from cases.promises.logins import MosquittoUser, Scram
 from cases.promises.protocols import Amqp, Amqp1, Kafka, Mqtt, Stomp
+from cases.promises.protocols.openwire import ReturningOpenWire
 from cases.promises.tenant import Tenant
-from harness import HOST, TIMEOUT
+from harness import HOST, TIMEOUT, openwire
 from harness.brokers import until
 from harness.dialects import properties
 
@@ -401,6 +402,44 @@ class StompSubscription(State):
         same([(it.body, it.headers["desk"]) for it in frames], [("a", "a:1"), ("b", "a:1")])
 
 
+class OpenWireSubscription(State):
+    """Only OpenWire has a form for this message's kind and its reply address."""
+
+    queue = "jms-durable:returning:durable"
+    MESSAGE = openwire.Message(bytes(4), openwire.Code.MAP, openwire.Destination("ID:gone:1", openwire.Code.TEMPORARY_TOPIC))
+
+    def prepare(self) -> None:
+        with ReturningOpenWire(self.login) as client:
+            client.subscribe_durably()
+
+    def fill(self) -> None:
+        with ReturningOpenWire(self.login) as client:
+            client.connection.send(client.jms_topic, self.MESSAGE)
+
+    def check(self) -> None:
+        with ReturningOpenWire(self.login) as client:
+            client.subscribe_durably()
+            same(client.connection.receive(), self.MESSAGE)
+
+
+class OpenWireSends(State):
+    """The ids by which a queue recognises a replayed send."""
+
+    lacks: ClassVar = NO_MESSAGES | {"RestoreVhost": "no client fails over to a copy of its virtual host"}
+
+    def send(self, *sequences: int) -> None:
+        with ReturningOpenWire(self.login) as client:
+            for sequence in sequences:
+                client.connection.send(openwire.Destination("q"), sequence=sequence)
+
+    def fill(self) -> None:
+        self.send(1)
+
+    def check(self) -> None:
+        self.send(1, 2)
+        same(self.tenant.ready("q"), 2)
+
+
 class ShovelBacklog(State):
     """What a shovel from an exchange has collected while its destination is missing."""
 
@@ -503,6 +542,7 @@ ALL: tuple[type[State], ...] = (
     *(AmqpMessages, AmqpDelayed, AmqpInTransit, AmqpStreamOffset, Amqp1Messages),
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction, KafkaAcls),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
+    *(OpenWireSubscription, OpenWireSends),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),
     *(StompSubscription, ShovelBacklog, Passwords, HttpDefinitions, HttpProtection),
 )

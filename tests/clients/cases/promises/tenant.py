@@ -9,7 +9,7 @@ from typing import Any, Self
 
 from harness import TIMEOUT, brokers
 
-LISTENERS = ["--listeners", "mqtt,stomp"]
+LISTENERS = ["--listeners", "mqtt,stomp,openwire"]
 SCRAM = {"HOLDFAST_AUTHENTICATION": json.dumps({"scram": {"enabled": True}})}
 PASSWORD = "guest"
 # RabbitMQ's format, which is quicker to check than argon2id.

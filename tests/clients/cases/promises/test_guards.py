@@ -20,7 +20,7 @@ import pika
 import pytest
 
 from cases.promises.logins import BY_SERVICE, LOGINS, KafkaByAcls
-from cases.promises.protocols import ALL, Amqp, Amqp1, Client, Http, Kafka, Mqtt
+from cases.promises.protocols import ALL, Amqp, Amqp1, Client, Http, Kafka, Mqtt, OpenWire
 from cases.promises.tenant import Login
 from harness import TIMEOUT
 from harness.brokers import until
@@ -174,7 +174,7 @@ class InternalQueues(Guard):
             self.allowed(protocol(login), way)
 
 
-@column([Amqp, Amqp1, Http])
+@column([Amqp, Amqp1, OpenWire, Http])
 class Partition(Guard):
     """The protocols that have a request to delete a queue."""
 

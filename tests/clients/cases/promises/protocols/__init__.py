@@ -6,7 +6,8 @@ from cases.promises.protocols.client import Client, RefusedError
 from cases.promises.protocols.http import Http
 from cases.promises.protocols.kafka import Kafka
 from cases.promises.protocols.mqtt import Mqtt
+from cases.promises.protocols.openwire import OpenWire
 from cases.promises.protocols.stomp import Stomp
 
-__all__ = ["ALL", "Amqp", "Amqp1", "Client", "Http", "Kafka", "Mqtt", "RefusedError", "Stomp"]
-ALL = (Amqp, Amqp1, Kafka, Mqtt, Stomp, Http)
+__all__ = ["ALL", "Amqp", "Amqp1", "Client", "Http", "Kafka", "Mqtt", "OpenWire", "RefusedError", "Stomp"]
+ALL = (Amqp, Amqp1, Kafka, Mqtt, Stomp, OpenWire, Http)

@@ -1,0 +1,1 @@
+"""OpenWire, besides the JMS cases that all clients share."""

@@ -1,0 +1,14 @@
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <parent><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-parent</artifactId><version>3.5.16</version><relativePath/></parent>
+  <groupId>dev.holdfast</groupId>
+  <artifactId>openwire-tests</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-activemq</artifactId></dependency>
+    <dependency><groupId>org.messaginghub</groupId><artifactId>pooled-jms</artifactId></dependency>
+    <dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-jms-pool</artifactId></dependency>
+    <dependency><groupId>org.apache.camel</groupId><artifactId>camel-core</artifactId><version>4.14.0</version></dependency>
+    <dependency><groupId>org.apache.camel</groupId><artifactId>camel-jms</artifactId><version>4.14.0</version></dependency>
+  </dependencies>
+</project>
