@@ -323,3 +323,48 @@ fn a_job_returns_if_a_quota_rejects_its_result_without_an_outcome() {
         assert_eq!(cluster.queue_counts("q"), Some((is_settled.into(), 0)));
     }
 }
+
+/// Opens a connection as Qpid JMS does for the client id `app`.
+fn with_client_id(cluster: &mut Cluster, at: usize) -> Peer {
+    let login = frame(Kind::SaslInit, &[OutValue::Symbol("PLAIN"), OutValue::Binary(b"\0guest\0guest")], &[]);
+    let mut open = [OutValue::Null; 9];
+    (open[0], open[8]) = (OutValue::Text("app"), OutValue::Symbol("sole-connection-for-container"));
+    let mut peer = Peer(cluster.connect(at));
+    peer.0.send_bytes(cluster, [SASL_HEADER, &login, AMQP_HEADER, &frame(Kind::Open, &open, &[])].concat().into());
+    peer
+}
+
+/// Sends heartbeats for eight seconds, and returns the broker's last frame of that time.
+fn keep_alive(peer: &mut Peer, cluster: &mut Cluster) -> String {
+    let heard: Vec<_> = (0..4).flat_map(|_| peer.say(cluster, &[b"\0\0\0\x08\x02\0\0\0".to_vec()])).collect();
+    heard.last().cloned().unwrap_or_default()
+}
+
+#[test]
+fn a_client_id_is_taken_only_from_a_silent_client_or_a_dead_member() {
+    let cluster = &mut Cluster::ready(3);
+    cluster.reconfigure(|live| live.activemq_compatibility = true);
+    let mut first = with_client_id(cluster, 0);
+    assert_eq!(keep_alive(&mut first, cluster), "Open");
+    // It gets its id back after a pause in which nobody wanted it.
+    cluster.run(Duration::from_secs(10));
+    assert_eq!(keep_alive(&mut first, cluster), "");
+    let duplicate = with_client_id(cluster, 1);
+    assert_eq!(keep_alive(&mut first, cluster), "");
+    assert_eq!(duplicate.hear(cluster)[2..], ["Open", "Close amqp:invalid-field"]);
+
+    let mut second = with_client_id(cluster, 1);
+    assert_eq!(keep_alive(&mut second, cluster), "Open");
+    assert_eq!(first.hear(cluster), ["Close amqp:connection:forced"]);
+
+    cluster.kill(1);
+    assert_eq!(keep_alive(&mut with_client_id(cluster, 2), cluster), "Open");
+}
+
+#[test]
+fn without_the_setting_connections_may_share_a_client_id() {
+    let cluster = &mut Cluster::ready(1);
+    let peers = [(); 2].map(|()| with_client_id(cluster, 0));
+    cluster.run(Duration::from_secs(1));
+    peers.iter().for_each(|peer| assert_eq!(peer.hear(cluster)[2..], ["Open"]));
+}

@@ -4,11 +4,12 @@
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
 use holdfast_session::adapter::Session;
 use holdfast_session::adapter::amqp1_links::{Browse, LinkCall, ListedBinding, QueueAttributes};
+use holdfast_session::jms::{self, ConsumerOptions, Destinations, JmsCall};
 use holdfast_session::{Refusal, Reply};
 
-use crate::address::{Address, MANAGEMENT, encoded, of_queue, short};
+use crate::address::{Address, MANAGEMENT, encoded, jms_destinations, of_queue, short};
 use crate::codec::{Kind, OutValue, Value};
-use crate::error::{invalid, no_queue, required};
+use crate::error::{invalid, no_queue, required, unsupported};
 use crate::link_lifecycle::{Attach, OwnedQueue, declare_temporary, delete_queue, is_topic};
 use crate::message_conversion::field_of;
 use crate::outbound_links::Feed;
@@ -26,7 +27,10 @@ pub(crate) enum Source {
 /// What the client wants to consume from.
 #[derive(Debug)]
 pub(crate) enum RequestedSource {
-    Queue(ShortStr),
+    /// It has options if ActiveMQ's conventions apply.
+    Queue(ShortStr, Option<ConsumerOptions>),
+    /// Topics or a composite destination, by these conventions.
+    Jms(Box<jms::Consumer>),
     /// A queue for this link alone: a dynamic node, or with a binding a plain subscription to a topic.
     Temporary(Option<ListedBinding>),
     Subscription(Subscription),
@@ -42,6 +46,14 @@ pub(crate) struct Subscription {
     /// Otherwise its queue is deleted with its last consumer.
     is_durable: bool,
     /// Otherwise its consumer is exclusive.
+    is_shared: bool,
+}
+
+/// What a source says of a named subscription.
+#[derive(Clone, Copy)]
+struct Sharing<'a> {
+    container: &'a str,
+    is_durable: bool,
     is_shared: bool,
 }
 
@@ -86,12 +98,16 @@ impl Source {
                 let feed = Feed::Responses { pair: ShortStr::truncated(attach.name) };
                 return Ok(Self::Ready(Ready { feed, address: String::new() }));
             }
+            Some(text) if let Some(named) = jms_destinations(text, is_topic(capabilities), session)? => {
+                let subscription = (is_durable || is_shared).then_some(Sharing { container, is_durable, is_shared });
+                RequestedSource::by_conventions(named, attach, subscription, channel, session)?
+            }
             text => match Address::parse(required("address", text)?, is_topic(capabilities))? {
                 Address::Queue { name, is_created } => {
                     if is_created {
                         session.call(channel, LinkCall::EnsureQueue(name.clone()));
                     }
-                    RequestedSource::Queue(name)
+                    RequestedSource::Queue(name, None)
                 }
                 Address::Exchange { name, key } => {
                     let key = key.ok_or_else(|| invalid("a source needs a binding key: /exchange/NAME/KEY"))?;
@@ -108,7 +124,8 @@ impl Source {
         };
         match &wanted {
             RequestedSource::Temporary(_) => declare_temporary(channel, session),
-            RequestedSource::Queue(queue) => session.call(channel, LinkCall::Describe(queue.clone())),
+            RequestedSource::Jms(_) => {}
+            RequestedSource::Queue(queue, _) => session.call(channel, LinkCall::Describe(queue.clone())),
             RequestedSource::Subscription(Subscription { queue, .. }) | RequestedSource::Known(queue) => {
                 session.call(channel, LinkCall::Describe(queue.clone()));
                 session.call(channel, LinkCall::Bindings { destination: queue.clone(), is_queue: true });
@@ -144,11 +161,52 @@ impl Subscription {
             };
             session.send(channel, declare);
         }
+        if self.is_durable && session.config().follows_activemq {
+            JmsCall::UseDefaultDlq(self.queue.clone()).send(channel, session);
+        }
         bind(&self.queue, &self.topic, channel, session);
     }
 }
 
 impl RequestedSource {
+    fn by_conventions(
+        named: Destinations,
+        attach: Attach,
+        subscription: Option<Sharing>,
+        channel: u16,
+        session: &mut Session,
+    ) -> Result<Self, Refusal> {
+        let [.., mode, filters] = attach.source.fields::<8>();
+        let filters = Filters::read(filters)?;
+        let has_queues = named.of_kind(jms::Kind::Queue).next().is_some();
+        let queue_of = |it: Sharing| subscription_queue(attach.name, it.container, it.is_durable);
+        match (&named.all[..], subscription) {
+            ([queue], _) if has_queues => {
+                queue.prepare(channel, session);
+                Ok(Self::Queue(queue.name.clone(), Some(named.options)))
+            }
+            ([topic], Some(shared @ Sharing { container, is_durable, is_shared: true })) => {
+                let arguments = filters.binding_arguments(Some(container));
+                let topic = ListedBinding { source: topic.exchange(), key: pattern_of(topic.name.clone()), arguments };
+                Ok(Self::Subscription(Subscription { queue: queue_of(shared)?, topic, is_durable, is_shared: true }))
+            }
+            _ if (has_queues && mode.has("copy")) || subscription.is_some_and(|it| it.is_shared) => {
+                Err(unsupported("browsers and shared subscriptions of composite destinations", "use one for each part"))
+            }
+            _ => {
+                let publisher = subscription.map_or(FieldValue::Bool(true), |it| FieldValue::text(it.container));
+                Ok(Self::Jms(Box::new(jms::Consumer {
+                    destinations: named,
+                    durable: subscription.map(queue_of).transpose()?,
+                    selector: filters.selector.map(str::to_owned),
+                    no_local: filters.no_local.then_some(publisher),
+                    tag: consumer_tag(channel),
+                    no_ack: false,
+                })))
+            }
+        }
+    }
+
     /// `replies` are those to the calls of [`Source::prepare`].
     /// It sets `owned` as soon as the link has a queue of its own, so that a later failure can delete that.
     pub fn consume(
@@ -163,7 +221,12 @@ impl RequestedSource {
         let filters = Filters::read(filters)?;
         let (mut feed, mut address) = (Feed::Queue, None);
         let queue = match (self, replies) {
-            (Self::Queue(queue), [.., Reply::Queue(Some(facts))]) => {
+            (Self::Jms(consumer), _) => {
+                consumer.start(channel, session)?;
+                *owned = consumer.durable.clone().map(OwnedQueue::Subscription);
+                return Ok(Ready { feed, address: String::new() });
+            }
+            (Self::Queue(queue, _), [.., Reply::Queue(Some(facts))]) => {
                 if facts.kind == "stream" {
                     feed = Feed::Stream;
                 } else if mode.has("copy") {
@@ -198,17 +261,20 @@ impl RequestedSource {
                     .map(|it| format!("/exchanges/{}/{}", encoded(it.source.as_bytes()), encoded(it.key.as_bytes())));
                 queue
             }
-            (Self::Queue(queue) | Self::Known(queue), _) => return Err(no_queue(queue, session.vhost())),
+            (Self::Queue(queue, _) | Self::Known(queue), _) => return Err(no_queue(queue, session.vhost())),
             _ => return Err(Refusal::new(ReplyCode::InternalError, "the replies do not fit the source")),
         };
         // The selector of a subscription is in its binding.
-        let reads_queue = matches!(self, Self::Queue(_) | Self::Temporary(None));
+        let reads_queue = matches!(self, Self::Queue(..) | Self::Temporary(None));
         let mut arguments = Vec::from_iter(filters.selector_argument().filter(|_| reads_queue));
         if feed == Feed::Stream {
             arguments.extend(filters.stream_arguments);
             // A stream's consumer must have a prefetch. The link's credit is the real limit.
             session.set_prefetch(channel, u16::MAX);
         } else {
+            if let Self::Queue(_, Some(options)) = self {
+                arguments.extend(options.arguments().into_iter().filter_map(|(name, value)| Some((name, value?))));
+            }
             let property = |name| field_of(attach.properties.get(name)).filter(|it| *it != FieldValue::Void);
             arguments.extend(property("rabbitmq:priority").map(|priority| ("x-priority", priority)));
             let timeout = property("rabbitmq:consumer-timeout").filter(|_| session.config().reads_link_timeouts);

@@ -343,6 +343,10 @@ impl ProtocolAdapter for Stomp {
         self.continuation.is_some()
     }
 
+    fn no_local_id(&self) -> Option<&str> {
+        self.client_id.as_deref()
+    }
+
     fn needs(&self) -> Needs {
         Needs { broker_closes_socket: true, ..Needs::default() }
     }

@@ -34,6 +34,8 @@ pub(crate) struct Subscription {
     mode: AckMode,
     /// Whether the queue exists only for this subscription.
     owns_queue: bool,
+    /// What a `NACK` does by default. To ActiveMQ, it means that the message is poison.
+    requeues: bool,
 }
 
 /// An `ACK` or `NACK`. The message's id has all three numbers, so nothing is kept here for each delivery.
@@ -49,9 +51,9 @@ pub(crate) struct Settlement {
 #[derive(Clone, Copy, Debug)]
 enum Verdict {
     Ack,
-    /// Without `requeue`, the message is dead-lettered or dropped.
+    /// Unless it is requeued, the message is dead-lettered or dropped.
     Nack {
-        requeue: bool,
+        requeue: Option<bool>,
     },
 }
 
@@ -88,7 +90,8 @@ impl Stomp {
         let channel = session.free_channel(FIRST_SUBSCRIPTION_CHANNEL)?;
         self.last_subscription += 1;
         let (id, number) = (id.to_owned(), self.last_subscription);
-        self.subscriptions.insert(channel, Subscription { id, queue: ShortStr::EMPTY, number, mode, owns_queue });
+        self.subscriptions
+            .insert(channel, Subscription { id, queue: ShortStr::EMPTY, number, mode, owns_queue, requeues: true });
         self.awaited.push(channel);
         Ok(channel)
     }
@@ -113,6 +116,7 @@ impl Stomp {
         let channel = self.add_subscription(id, mode, matches!(destination, Destination::Exchange { .. }), session)?;
         let queue = match destination {
             Destination::Jms(named) => {
+                self.subscriptions.entry(channel).and_modify(|it| it.requeues = false);
                 session.set_prefetch(channel, frame.parsed("activemq.prefetchSize")?.or(prefetch).unwrap_or(0));
                 return self
                     .jms_consumer(named, frame, consumer_tag(id), mode == AckMode::Auto, session)?
@@ -231,7 +235,7 @@ impl Stomp {
     /// Takes an `ACK` or `NACK`. The id is `SESSION@@CHANNEL@@SUBSCRIPTION@@TAG`, as [`Stomp::deliver`] has written it.
     pub(crate) fn acknowledge(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
         let id = frame.need(if self.version == Version::V12 { "id" } else { "message-id" })?;
-        let requeue = frame.parsed("requeue")?.unwrap_or(true);
+        let requeue = frame.parsed("requeue")?;
         let verdict = if frame.command == "NACK" { Verdict::Nack { requeue } } else { Verdict::Ack };
         let parse = || {
             let mut parts = id.strip_prefix(&session_name(session))?.split("@@").skip(1);
@@ -254,11 +258,13 @@ impl Stomp {
     /// A receipt waits until the settlements are durable.
     pub(crate) fn settle(&mut self, settlements: &[Settlement], session: &mut Session) -> Result<(), Refusal> {
         for settlement in settlements {
-            let (delivery_tag, multiple) =
-                (settlement.tag, self.subscription_of(settlement)?.mode == AckMode::Cumulative);
+            let subscription = self.subscription_of(settlement)?;
+            let (delivery_tag, multiple) = (settlement.tag, subscription.mode == AckMode::Cumulative);
             let method = match settlement.verdict {
                 Verdict::Ack => Method::BasicAck { delivery_tag, multiple },
-                Verdict::Nack { requeue } => Method::BasicNack { delivery_tag, multiple, requeue },
+                Verdict::Nack { requeue } => {
+                    Method::BasicNack { delivery_tag, multiple, requeue: requeue.unwrap_or(subscription.requeues) }
+                }
             };
             session.send(settlement.channel, method);
         }

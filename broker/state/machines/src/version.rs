@@ -184,7 +184,8 @@ impl MachineVersion {
     pub const OPENWIRE: MachineVersion = MachineVersion(13);
     /// Members report their files and threads, the memory of queues, and what transactions hold.
     pub const RESOURCE_REPORTS: MachineVersion = MachineVersion(13);
-    /// Adds the queues for JMS client ids and delivery delays, and the argument `x-activemq-dlq`.
+    /// Adds the queues for JMS client ids and delivery delays, the argument `x-activemq-dlq`, and
+    /// [`crate::meta::MetaCommand::UseDefaultDlq`].
     pub const JMS_CONVENTIONS: MachineVersion = MachineVersion(13);
     /// A restored or promoted cluster remembers the clusters that it continues.
     pub const ANCESTORS: MachineVersion = MachineVersion(11);

@@ -18,6 +18,8 @@ pub(super) const MAX_PARTITIONS: i32 = 1000;
 /// Brokers before this machine version accept the argument of message groups, and ignore it.
 const WITH_MESSAGE_GROUPS: u32 = 11;
 const GROUP_BY: &str = "x-message-group-by";
+/// The broker adds this argument when a client of ActiveMQ uses the queue.
+const DEFAULT_DLQ: &str = "x-activemq-dlq";
 
 impl QueueSpec {
     /// The type that the spec names, in its field or among its arguments.
@@ -78,6 +80,9 @@ impl BrokerObject for QueueSpec {
         for arguments in [row.get_mut("arguments"), Some(&mut arguments)].into_iter().flatten() {
             arguments.as_object_mut().and_then(|arguments| arguments.remove(TYPE));
             arguments.as_object_mut().and_then(|arguments| arguments.remove(KAFKA_REPLICAS));
+        }
+        if !self.arguments.contains_key(DEFAULT_DLQ) {
+            row.get_mut("arguments").and_then(|arguments| arguments.as_object_mut()?.remove(DEFAULT_DLQ));
         }
         Ok(flags.or_else(|| Comparison::of_immutable(&key, &row["arguments"], &arguments)))
     }

@@ -175,6 +175,7 @@ fn what_a_queue_cannot_change_is_named() {
         (json!({ "auto_delete": true }), "fixed autoDelete"),
         (json!({ "exclusive": true }), "fixed exclusive"),
         (json!({ "arguments": { "x-max-length": 5 } }), "same"),
+        (json!({ "arguments": { "x-max-length": 5, "x-activemq-dlq": true } }), "same"),
         (json!({ "arguments": { "x-max-length": 6 } }), "fixed x-max-length"),
         (json!({ "arguments": {} }), "fixed x-max-length"),
         (json!({ "arguments": { "x-max-length": 5, "x-expires": 1 } }), "fixed x-expires"),

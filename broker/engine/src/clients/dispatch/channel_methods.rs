@@ -15,7 +15,7 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use crate::amqp::convert_arguments_and_errors::refusal_of;
 use crate::clients::Clients;
 use crate::clients::adapters::amqp1_metadata_requests;
-use crate::clients::adapters::jms::scheduler;
+use crate::clients::adapters::jms;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow_control::next_get;
 use crate::clients::consumers::{link_credit, queue_browser, session_delivery};
@@ -188,14 +188,10 @@ impl Clients {
 
     fn jms_call(&mut self, from: ClientChannel, call: JmsCall, cluster: &mut Cluster, cx: &Cx) -> Result<(), Refusal> {
         let ClientChannel { conn, channel } = from;
-        let command = match call {
-            JmsCall::ClaimClientId(claim) => {
-                return self.jms_client_ids.claim(from, claim, &mut self.connections, cluster, cx);
-            }
-            JmsCall::EnsureScheduler => scheduler::declaration(self.connections.gate(conn, cluster, cx)?, cluster),
-            JmsCall::EnsureBound { .. } | JmsCall::DeleteIfChanged { .. } => None,
-        };
-        match command {
+        if let JmsCall::ClaimClientId(claim) = call {
+            return self.jms_client_ids.claim(from, claim, &mut self.connections, cluster, cx);
+        }
+        match jms::permitted_command(&call, self.connections.gate(conn, cluster, cx)?, cluster) {
             Some(command) => {
                 cluster.ask_metadata(command, Waiter::Call { conn, channel, continuation: Continuation::Done })
             }

@@ -9,7 +9,7 @@ use holdfast_session::{Call, ChannelId, Publish, Request};
 
 use crate::clients::Clients;
 use crate::clients::adapters::amqp1_metadata_requests;
-use crate::clients::adapters::jms::scheduler;
+use crate::clients::adapters::jms;
 use crate::clients::gate::required_permissions::PermissionCheck;
 use crate::clients::gate::{ClientGate, http_authorization};
 use crate::clients::topology::{exchanges_and_bindings, queue_declare_and_purge};
@@ -120,7 +120,7 @@ impl Preflight<'_> {
             PermissionCheck::ExchangeOrBinding => drop(exchanges_and_bindings::admit(call, gate)),
             PermissionCheck::Publishes(publishes) => publishes.iter().for_each(|publish| self.publish(publish)),
             PermissionCheck::Link(call) => drop(amqp1_metadata_requests::reply_to(call.clone(), gate, self.cluster)),
-            PermissionCheck::Scheduler => drop(scheduler::declaration(gate, self.cluster)),
+            PermissionCheck::Jms(call) => drop(jms::permitted_command(call, gate, self.cluster)),
             PermissionCheck::Mqtt(call) => self.clients.mqtt.preflight_call(call, gate),
         }
     }

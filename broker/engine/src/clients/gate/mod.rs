@@ -101,7 +101,7 @@ impl<'a> ClientGate<'a> {
             | PermissionCheck::ExchangeOrBinding
             | PermissionCheck::Publishes(_)
             | PermissionCheck::Link(_)
-            | PermissionCheck::Scheduler
+            | PermissionCheck::Jms(_)
             | PermissionCheck::Mqtt(_) => return Err(Refusal::new(ReplyCode::InternalError, "not a call on a queue")),
         };
         let permit = self.admit(operation, Resource::Queue(name))?;

@@ -31,8 +31,8 @@ pub(in crate::clients) enum PermissionCheck<'a> {
     Publishes(&'a [Publish]),
     /// `amqp1_metadata_requests::reply_to`.
     Link(&'a LinkCall),
-    /// `scheduler::declaration`.
-    Scheduler,
+    /// `jms::permitted_command`.
+    Jms(&'a JmsCall),
     /// It depends on the MQTT session, so the adapter has the functions.
     Mqtt(&'a MqttCall),
 }
@@ -60,13 +60,7 @@ impl<'a> PermissionCheck<'a> {
             Call::CommitTx { publishes, .. } => Self::Publishes(publishes),
             Call::Link(call) => match call {
                 LinkCall::Browse(browse) => Self::Queue(Operation::Browse, browse.queue.as_str()),
-                LinkCall::Jms(call) => match **call {
-                    JmsCall::EnsureScheduler => Self::Scheduler,
-                    // The first two have become other calls if they change anything.
-                    JmsCall::EnsureBound { .. } | JmsCall::DeleteIfChanged { .. } | JmsCall::ClaimClientId(_) => {
-                        Self::Nothing
-                    }
-                },
+                LinkCall::Jms(call) => Self::Jms(call),
                 LinkCall::EnsureQueue(_)
                 | LinkCall::EnsureDeclared(_)
                 | LinkCall::CheckExchange(_)

@@ -100,9 +100,7 @@ pub(in crate::clients) fn admit(name: &str, arguments: &FieldTable, gate: Client
     gate.admit(Operation::Declare, Resource::Queue(name))?;
     let is_there = gate.meta.vhost(gate.vhost()).is_some_and(|it| it.queues.contains_key(name));
     if !is_there && name != DEFAULT_DLQ && arguments.get(DEFAULT_DLQ_ARGUMENT) == Some(FieldValue::Bool(true)) {
-        jms::check_version("ActiveMQ's conventions", gate.meta)?;
-        gate.admit(Operation::RouteFrom, Resource::Queue(name))?;
-        gate.admit(Operation::Publish, Resource::RoutingKey { exchange: "", key: DEFAULT_DLQ.as_bytes() })?;
+        jms::default_dlq::admit(name, gate)?;
     }
     let dead_letters = if is_there { None } else { arguments.get("x-dead-letter-exchange") };
     if let Some(exchange) = dead_letters.as_ref().and_then(FieldValue::as_text) {

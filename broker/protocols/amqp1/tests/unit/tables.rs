@@ -229,7 +229,7 @@ fn a_browser_asks_for_pages_within_its_credit_and_settles_nothing() {
 
 #[test]
 fn outcomes_of_publishes() {
-    let later = Described(Kind::MessageAnnotations, &Map(&[Symbol("x-opt-delivery-delay"), Uint(5)]));
+    let later = Described(Kind::MessageAnnotations, &Map(&[Symbol("x-opt-delivery-repeat"), Uint(5)]));
     after([sender(QUEUE), transfer(5, &[BODY]), transfer(6, &[BODY]), transfer(7, &[BODY])]).play([
         (Confirm(2), "", "Disposition 7-7 Accepted"),
         (Reject(0), "", "Disposition 5-5 Rejected resource-limit-exceeded"),

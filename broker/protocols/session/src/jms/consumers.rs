@@ -4,7 +4,7 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 
 use super::declarations::{ensure_queue, topic_binding};
 use super::destinations::{checked_name, invalid};
-use super::{Destinations, JmsCall, Kind};
+use super::{ConsumerOptions, Destinations, JmsCall, Kind};
 use crate::Refusal;
 use crate::adapter::Session;
 use crate::adapter::amqp1_links::ListedBinding;
@@ -36,8 +36,19 @@ pub fn durable_queue(client_id: &str, name: &str) -> Result<ShortStr, Refusal> {
     checked_name(&format!("jms-durable:{}:{name}", client_id.replace('%', "%25").replace(':', "%3A")))
 }
 
-fn table<const N: usize>(entries: [(&str, Option<FieldValue>); N]) -> FieldTable {
+fn table(entries: impl IntoIterator<Item = (&'static str, Option<FieldValue>)>) -> FieldTable {
     FieldTable::from_entries(entries.into_iter().filter_map(|(name, value)| Some((name, value?)))).unwrap_or_default()
+}
+
+impl ConsumerOptions {
+    /// The arguments of a queue's consumer, each with its value if it is set.
+    pub fn arguments(self) -> [(&'static str, Option<FieldValue>); 3] {
+        [
+            (GROUPS, Some(FieldValue::Bool(true))),
+            (EXCLUSIVE, self.is_exclusive.then_some(FieldValue::Bool(true))),
+            ("x-priority", self.priority.map(FieldValue::I32)),
+        ]
+    }
 }
 
 impl Consumer {
@@ -48,12 +59,7 @@ impl Consumer {
             return Err(invalid(format!("a durable subscription needs a topic, not the queue '{}'", queue.name)));
         }
         queues().for_each(|queue| queue.prepare(channel, session));
-        let of_queues = table([
-            (SELECTOR, self.selector()),
-            (GROUPS, Some(FieldValue::Bool(true))),
-            (EXCLUSIVE, options.is_exclusive.then_some(FieldValue::Bool(true))),
-            ("x-priority", options.priority.map(FieldValue::I32)),
-        ]);
+        let of_queues = table(options.arguments().into_iter().chain([(SELECTOR, self.selector())]));
         // After a failover, the new consumer waits for the stale one to end. AMQP's flag `exclusive` would refuse it.
         let of_topics = table([(EXCLUSIVE, self.durable.is_some().then_some(FieldValue::Bool(true)))]);
         let subscription = self.subscribe(channel, session).map(|queue| (queue, of_topics));

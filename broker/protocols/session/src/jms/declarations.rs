@@ -18,6 +18,7 @@ pub(super) fn ensure_queue(name: &ShortStr, channel: u16, session: &mut Session)
     let arguments = FieldTable::from_entries([(DEFAULT_DLQ_ARGUMENT, FieldValue::Bool(true))]).unwrap_or_default();
     let queue = Declaration { name: name.clone(), exclusive: false, auto_delete: false, arguments };
     session.call(channel, LinkCall::EnsureDeclared(queue.into()));
+    JmsCall::UseDefaultDlq(name.clone()).send(channel, session);
 }
 
 pub(super) fn topic_binding(topic: &str, arguments: FieldTable) -> ListedBinding {

@@ -19,6 +19,8 @@ pub enum JmsCall {
     /// Deletes an unused subscription that has bindings, but not all of these. In JMS, another topic or selector under
     /// the same name makes a new subscription.
     DeleteIfChanged { queue: ShortStr, bindings: Vec<ListedBinding> },
+    /// Gives an existing queue [`super::DEFAULT_DLQ_ARGUMENT`], if the user may do that.
+    UseDefaultDlq(ShortStr),
     /// Creates the virtual host's queue for delayed messages, if it is missing.
     EnsureScheduler,
     /// Fails with 405 if another connection has the id.
@@ -34,7 +36,7 @@ pub struct ClientIdClaim {
 }
 
 impl JmsCall {
-    pub(super) fn send(self, channel: u16, session: &mut Session) {
+    pub fn send(self, channel: u16, session: &mut Session) {
         session.call(channel, LinkCall::Jms(Box::new(self)));
     }
 }

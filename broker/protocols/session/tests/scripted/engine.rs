@@ -12,6 +12,7 @@ use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldTable, ReplyCode, ShortStr};
 use holdfast_session::adapter::amqp1_links::{Browsed, BrowserPosition, LinkCall, QueueAttributes};
 use holdfast_session::adapter::{ListenerSettings, ProtocolAdapter};
+use holdfast_session::jms::JmsCall;
 use holdfast_session::mqtt_engine_calls::{MqttCall, MqttReply, PacketId, Storage};
 use holdfast_session::{Call, ChannelId, Config, Connection, Delivery, Publish, Refusal, Reply, Request};
 
@@ -173,6 +174,13 @@ impl Engine {
             }
             Request::Settle(it) => format!("{:?} {}-{}", it.outcome, it.first, it.last),
             Request::Credit { credit, .. } => format!("credit {}{}", credit.total, flags(&[("drain", credit.drains)])),
+            // It follows each `ensure` of a JMS queue, so the tables leave it out.
+            Request::Call { channel, call: Call::Link(LinkCall::Jms(call)) }
+                if matches!(*call, JmsCall::UseDefaultDlq(_)) =>
+            {
+                self.reply(channel, Reply::Done);
+                return None;
+            }
             Request::Call { channel, call } => {
                 if let Call::Consume { consumer, .. } = call {
                     self.consumer = Some((channel, consumer));

@@ -232,7 +232,7 @@ fn bad_input_is_explained_and_closes_the_connection() {
         (frame("SEND destination:/queue/"), "not a valid destination"),
         (frame("SEND destination:/topic/a/b"), "not a valid destination"),
         (frame("SEND destination:q priority:256"), "'priority' cannot be"),
-        (frame("SEND destination:q AMQ_SCHEDULED_DELAY:5"), "x-delay"),
+        (frame("SEND destination:q AMQ_SCHEDULED_REPEAT:5"), "repeated messages"),
         (frame("SEND content-length:2001"), "limit of 2000 bytes"),
         (frame(&format!("SEND destination:{}", "q".repeat(256))), "longer than 255"),
         (frame(&format!("SEND {}", many.join(" "))), "256 headers"),

@@ -362,6 +362,8 @@ pub enum MetaCommand {
     SetDeletionProtection { vhost: String, is_on: bool },
     /// Records the value that a member's configuration has. Used from [`MachineVersion::RABBITMQ_COMPATIBILITY`] on.
     RecordCompatibility { member: MemberId, value: RabbitmqCompatibility },
+    /// Gives a queue the argument `x-activemq-dlq`. Used from [`MachineVersion::JMS_CONVENTIONS`] on.
+    UseDefaultDlq { queue: QueueId },
     /// Changes what the cluster knows of its archive. Used from [`MachineVersion::ARCHIVE`] on.
     Archive { command: ArchiveCommand },
     /// Changes what the cluster knows of gaps in the offsets of streams. Used from [`MachineVersion::OFFSET_GAPS`] on.
@@ -437,6 +439,7 @@ codec_enum!(MetaCommand, "metadata command" {
     98 => SetTracing { vhost, is_on },
     99 => SetDeletionProtection { vhost, is_on },
     102 => RecordCompatibility { member, value },
+    103 => UseDefaultDlq { queue },
     105 => Mqtt { id, holder, command },
     110 => Archive { command },
     115 => Offsets { command },

@@ -324,6 +324,7 @@ impl MetaMachine {
             MetaCommand::SetTracing { vhost, is_on } => self.set_tracing(&vhost, is_on),
             MetaCommand::SetDeletionProtection { vhost, is_on } => self.set_deletion_protection(vhost, is_on),
             MetaCommand::RecordCompatibility { member, value } => self.record_compatibility(member, value, changes),
+            MetaCommand::UseDefaultDlq { queue } => self.use_default_dlq(queue, changes),
             MetaCommand::Archive { command } => self.run_archive(command),
             MetaCommand::Offsets { command } => self.run_offsets(command),
             MetaCommand::Links { command } => self.run_links(command),

@@ -3,19 +3,23 @@
 //! | file | holds |
 //! |---|---|
 //! | `client_ids` | keeps client ids unique across the cluster |
+//! | `default_dlq` | who may turn on `ActiveMQ.DLQ` |
 //! | `scheduler` | the queue in which delayed messages wait |
 
 pub(crate) mod client_ids;
+pub(in crate::clients) mod default_dlq;
 pub(in crate::clients) mod scheduler;
 
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
-use holdfast_machines::meta::{Binding, Destination, MetaMachine};
+use holdfast_machines::meta::{Binding, Destination, MetaCommand, MetaMachine};
 use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::adapter::amqp1_links::ListedBinding;
 use holdfast_session::jms::JmsCall;
 use holdfast_session::{Call, Refusal};
 
 use crate::amqp::convert_arguments_and_errors::arguments_of;
+use crate::clients::gate::ClientGate;
+use crate::cluster::Cluster;
 
 /// `what` is a plural.
 pub(in crate::clients) fn check_version(what: &str, meta: &MetaMachine) -> Result<(), Refusal> {
@@ -50,6 +54,19 @@ pub(super) fn needed_change(call: &JmsCall, vhost: &str, meta: &MetaMachine) -> 
             let has_changed = bindings_of(queue).next().is_some() && !bindings.iter().all(exists);
             has_changed.then(|| Call::DeleteQueue { queue: queue.clone(), if_unused: true, if_empty: false })
         }
-        JmsCall::EnsureScheduler | JmsCall::ClaimClientId(_) => None,
+        JmsCall::UseDefaultDlq(_) | JmsCall::EnsureScheduler | JmsCall::ClaimClientId(_) => None,
+    }
+}
+
+/// What the metadata must do for a call that has no ordinary form, if the user has the permissions.
+pub(in crate::clients) fn permitted_command(
+    call: &JmsCall,
+    gate: ClientGate<'_>,
+    cluster: &Cluster,
+) -> Option<MetaCommand> {
+    match call {
+        JmsCall::UseDefaultDlq(queue) => default_dlq::command(queue.as_str(), gate),
+        JmsCall::EnsureScheduler => scheduler::declaration(gate, cluster),
+        JmsCall::EnsureBound { .. } | JmsCall::DeleteIfChanged { .. } | JmsCall::ClaimClientId(_) => None,
     }
 }

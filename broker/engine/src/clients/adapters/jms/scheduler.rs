@@ -21,7 +21,7 @@ fn queue_of(gate: ClientGate<'_>) -> Option<QueueId> {
 
 /// The command that creates the queue, if it is missing and the user may send to queues or topics. Otherwise the publish
 /// gets the error.
-pub(in crate::clients) fn declaration(gate: ClientGate<'_>, cluster: &Cluster) -> Option<MetaCommand> {
+pub(super) fn declaration(gate: ClientGate<'_>, cluster: &Cluster) -> Option<MetaCommand> {
     let may_publish = |exchange| gate.allows(Operation::Publish, Resource::Exchange(exchange));
     let is_needed = queue_of(gate).is_none()
         && check_version("delays", gate.meta).is_ok()
