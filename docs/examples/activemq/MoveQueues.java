@@ -1,0 +1,101 @@
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import org.apache.activemq.ActiveMQConnection;
+import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.activemq.ActiveMQMessageProducer;
+import org.apache.activemq.ActiveMQSession;
+import org.apache.activemq.advisory.AdvisorySupport;
+import org.apache.activemq.command.ActiveMQMessage;
+import org.apache.activemq.command.ActiveMQQueue;
+import org.apache.activemq.command.DestinationInfo;
+import org.apache.activemq.command.MessageId;
+
+/**
+ * Moves the named queues, or all, from the broker OLD_URL to the broker NEW_URL: see docs/from-activemq.md.
+ * It names no JMS type, so it runs with the libraries of ActiveMQ 5 and 6. It never reads a message's body.
+ */
+public class MoveQueues {
+    static final int BATCH_MESSAGES = 200, BATCH_BYTES = 8 << 20, IDLE_MS = 2000;
+
+    public static void main(String[] names) {
+        try (var from = connect("OLD", BATCH_MESSAGES); var to = connect("NEW", 0)) {
+            if (System.getenv("OLD_URL").equals(System.getenv("NEW_URL"))) throw new IllegalArgumentException("both URLs are the same");
+            for (String name : names.length > 0 ? List.of(names) : queuesOf(from)) {
+                System.out.println(name + ": " + move(new ActiveMQQueue(name), from, to) + " moved");
+            }
+        } catch (Exception error) {
+            System.err.println("The move has stopped, and the remaining messages are still in the old broker: " + error);
+            System.exit(1);
+        }
+    }
+
+    static ActiveMQConnection connect(String side, int prefetch) throws Exception {
+        String url = System.getenv(side + "_URL");
+        if (url == null) throw new IllegalArgumentException("set " + side + "_URL, as in tcp://HOST:61616");
+        var factory = new ActiveMQConnectionFactory(System.getenv(side + "_USER"), System.getenv(side + "_PASSWORD"), url);
+        factory.getPrefetchPolicy().setQueuePrefetch(prefetch);
+        // Otherwise the client would treat often redelivered messages, and copies in the DLQ, as poison.
+        factory.getRedeliveryPolicy().setMaximumRedeliveries(-1);
+        factory.setCheckForDuplicates(false);
+        var connection = (ActiveMQConnection) factory.createConnection();
+        connection.start();
+        return connection;
+    }
+
+    static Set<String> queuesOf(ActiveMQConnection broker) throws Exception {
+        var advisories = broker.createSession(false, ActiveMQSession.AUTO_ACKNOWLEDGE).createConsumer(AdvisorySupport.QUEUE_ADVISORY_TOPIC);
+        Set<String> names = new TreeSet<>();
+        for (ActiveMQMessage advisory; (advisory = (ActiveMQMessage) advisories.receive(IDLE_MS)) != null; ) {
+            var queue = ((DestinationInfo) advisory.getDataStructure()).getDestination();
+            if (!queue.isPattern()) names.add(queue.getPhysicalName());
+        }
+        advisories.close();
+        if (names.isEmpty()) throw new IllegalStateException("the old broker lists no queues: name them as arguments");
+        return names;
+    }
+
+    static long move(ActiveMQQueue queue, ActiveMQConnection from, ActiveMQConnection to) throws Exception {
+        if (queue.isPattern() || queue.isComposite()) throw new IllegalArgumentException("name each queue of " + queue + " by itself");
+        var source = from.createSession(true, ActiveMQSession.SESSION_TRANSACTED);
+        var target = (ActiveMQSession) to.createSession(true, ActiveMQSession.SESSION_TRANSACTED);
+        // This creates even an empty queue, which may have to collect a virtual topic's messages.
+        target.createConsumer(queue).close();
+        var producer = ((ActiveMQMessageProducer) target.createProducer(queue)).getProducerInfo().getProducerId();
+        var consumer = source.createConsumer(queue);
+        long moved = 0, bytes = 0;
+        ActiveMQMessage received;
+        do {
+            received = (ActiveMQMessage) consumer.receive(IDLE_MS);
+            if (received != null) {
+                send(received, new MessageId(producer, ++moved), queue, target);
+                bytes += received.getSize();
+            }
+            if (received == null || moved % BATCH_MESSAGES == 0 || bytes >= BATCH_BYTES) {
+                // In this order, a crash repeats a batch, and loses none.
+                target.commit();
+                source.commit();
+                bytes = 0;
+            }
+        } while (received != null);
+        consumer.close();
+        if (source.createBrowser(queue).getEnumeration().hasMoreElements()) {
+            throw new IllegalStateException(queue + " still has messages: stop its clients, and run this again");
+        }
+        source.close();
+        target.close();
+        return moved;
+    }
+
+    /** A producer's `send` would replace the message's id, timestamp and expiration. */
+    static void send(ActiveMQMessage received, MessageId id, ActiveMQQueue queue, ActiveMQSession target) throws Exception {
+        var message = received.copy();
+        id.setTextView(received.getJMSMessageID());
+        message.setMessageId(id);
+        message.setProducerId(id.getProducerId());
+        message.setDestination(queue);
+        target.getTransactionContext().begin();
+        message.setTransactionId(target.getTransactionContext().getTransactionId());
+        target.getConnection().syncSendPacket(message);
+    }
+}
