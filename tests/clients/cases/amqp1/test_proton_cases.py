@@ -258,17 +258,18 @@ class Proton(Case):
         receiver.close()
         self.assertEqual(self.cluster.ready(self.host, "q"), 0)
 
-    def test_a_message_that_asks_for_a_later_delivery_is_rejected(self) -> None:
+    def test_a_message_that_asks_for_a_later_delivery_waits(self) -> None:
         sender, later = self.connect().create_sender("q"), int(time.time() + 3600) * 1000
-        for name, rejected, accepted in [
-            ("AMQ_SCHEDULED_DELAY", 5000, 0),
-            ("AMQ_SCHEDULED_DELAY", "5000", "0"),
-            ("AMQ_SCHEDULED_CRON", "0 * * * *", ""),
+        for name, delayed, accepted in [
+            ("AMQ_SCHEDULED_DELAY", 3_600_000, 0),
+            ("AMQ_SCHEDULED_DELAY", "3600000", "0"),
             ("_AMQ_SCHED_DELIVERY", later, later - 7_200_000),
         ]:
-            self.assertIn(name, sender.send(Message(properties={name: rejected}), error_states=[]).remote.condition.description)
+            sender.send(Message(properties={name: delayed}))
             sender.send(Message(properties={name: accepted}))
-        self.assertEqual(self.cluster.ready(self.host, "q"), 4)
+        self.assertEqual(self.cluster.ready(self.host, "q"), 3)
+        cron = Message(properties={"AMQ_SCHEDULED_CRON": "0 * * * *"})
+        self.assertIn("AMQ_SCHEDULED_CRON", sender.send(cron, error_states=[]).remote.condition.description)
 
     def test_a_setting_gives_other_protocols_a_string_as_text(self) -> None:
         def converted(body: Any) -> tuple[bytes, str, str]:

@@ -117,6 +117,39 @@ class AmqpDelayed(State):
         until("the delayed messages", lambda: self.tenant.get("queues", self.queue).get("messages") == 3, TIMEOUT)
 
 
+class JmsDelayed(State):
+    """One message is not due yet. The others are, and wait for a full queue."""
+
+    queue = "amq.delayed.amq.scheduled"
+    lacks: ClassVar = AmqpDelayed.lacks
+
+    def fill(self) -> None:
+        self.tenant.declare("full", {"x-max-length": 1, "x-overflow": "reject-publish"})
+        with Stomp(self.login) as client:
+            for body, delay in ("late", "3600000"), ("a", "1"), ("b", "1"), ("c", "1"):
+                client.do("send", "/amq/queue/full", body, headers={"AMQ_SCHEDULED_DELAY": delay})
+        until("the first message", lambda: self.tenant.ready("full"), TIMEOUT)
+
+    def check(self) -> None:
+        same([it.body for it in self.tenant.cluster.take(self.login.vhost, "full", 3)], [b"a", b"b", b"c"])
+        until("the delayed message", lambda: self.tenant.get("queues", self.queue).get("messages") == 1, TIMEOUT)
+
+
+class JmsDeadLetters(State):
+    """A queue's use of `ActiveMQ.DLQ`, which does not exist yet."""
+
+    def prepare(self) -> None:
+        self.tenant.declare("q", {"x-activemq-dlq": True})
+
+    def fill(self) -> None:
+        self.tenant.cluster.publish(self.login.vhost, "q", ["poison"])
+
+    def check(self) -> None:
+        with Amqp(self.login) as client:
+            client.channel.basic_reject(until("the message", lambda: client.channel.basic_get("q")[0], TIMEOUT).delivery_tag, requeue=False)
+        until("the dead letter", lambda: self.tenant.ready("ActiveMQ.DLQ") == 1, TIMEOUT)
+
+
 class AmqpInTransit(State):
     """Dead letters and delayed messages that a queue and a stream have, while they wait for a full queue."""
 
@@ -540,6 +573,7 @@ class HttpProtection(State):
 
 ALL: tuple[type[State], ...] = (
     *(AmqpMessages, AmqpDelayed, AmqpInTransit, AmqpStreamOffset, Amqp1Messages),
+    *(JmsDelayed, JmsDeadLetters),
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction, KafkaAcls),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
     *(OpenWireSubscription, OpenWireSends),

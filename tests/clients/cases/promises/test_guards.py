@@ -21,6 +21,7 @@ import pytest
 
 from cases.promises.logins import BY_SERVICE, LOGINS, KafkaByAcls
 from cases.promises.protocols import ALL, Amqp, Amqp1, Client, Http, Kafka, Mqtt, OpenWire
+from cases.promises.protocols.activemq import CONVENTIONS
 from cases.promises.tenant import Login
 from harness import TIMEOUT
 from harness.brokers import until
@@ -122,17 +123,17 @@ class Permission(EachWay):
         self.allowed(protocol(self.tenant.user()), way)
 
 
-@column(ALL + LOGINS)
+@column(ALL + LOGINS + CONVENTIONS)
 class Write(Permission):
     pass
 
 
-@column(ALL + LOGINS)
+@column(ALL + LOGINS + CONVENTIONS)
 class Read(Permission):
     pass
 
 
-@column(ALL + LOGINS)
+@column(ALL + LOGINS + CONVENTIONS)
 class Configure(Permission):
     pass
 
@@ -146,17 +147,17 @@ class TopicPermission(EachWay):
         self.allowed(protocol(login, topic=(login.user, "a")), way)
 
 
-@column(ALL + LOGINS)
+@column(ALL + LOGINS + CONVENTIONS)
 class TopicWrite(TopicPermission):
     pass
 
 
-@column(ALL + LOGINS)
+@column(ALL + LOGINS + CONVENTIONS)
 class TopicRead(TopicPermission):
     pass
 
 
-@column(ALL + BY_SERVICE)
+@column(ALL + BY_SERVICE + CONVENTIONS)
 class InternalQueues(Guard):
     def cell(self, protocol: type[Client]) -> None:
         """The user may do everything with ordinary queues, but has only its own topics."""
@@ -240,7 +241,7 @@ class MaxConnections(Guard):
             self.allowed(protocol(login))
 
 
-@column(ALL)
+@column(ALL + CONVENTIONS)
 class MaxQueues(EachWay):
     def check(self, protocol: type[Client], way: Way) -> None:
         self.tenant.put("vhost-limits", "max-queues", {"value": 3})
@@ -250,7 +251,7 @@ class MaxQueues(EachWay):
         self.allowed(protocol(self.tenant.user()), way)
 
 
-@column(ALL)
+@column(ALL + CONVENTIONS)
 class FullQueue(EachWay):
     def check(self, protocol: type[Client], way: Way) -> None:
         self.tenant.declare("full", {"x-max-length": 0, "x-overflow": "reject-publish"})
@@ -378,7 +379,7 @@ class Headroom(Worker):
     quota, is_done = 1000, True
 
 
-@column(ALL + LOGINS)
+@column(ALL + LOGINS + CONVENTIONS)
 class Audit(EachWay):
     """Changes are recorded. The other columns check the records of refusals."""
 

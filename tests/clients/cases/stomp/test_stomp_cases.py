@@ -139,11 +139,11 @@ class Frames(Case):
         client.do("unsubscribe", "unknown")
         client.do("send", "/topic/t", "x")
 
-    def test_the_scheduling_headers_of_activemq_are_rejected(self) -> None:
-        for name in "AMQ_SCHEDULED_DELAY", "AMQ_SCHEDULED_TIME", "AMQ_SCHEDULED_CRON":
+    def test_the_repeats_of_activemq_are_rejected(self) -> None:
+        for name in "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_CRON":
             client = self.stomp()
             client.do("send", "/topic/t", "x", None, {name: "0"})
-            self.assertRegex(client.ask("send", "/topic/t", "x", None, {name: "5000"}).body, f"{name} .* x-delay")
+            self.assertRegex(client.ask("send", "/topic/t", "x", None, {name: "5000"}).body, f"{name}.* not supported")
 
     def test_heartbeats_keep_an_idle_connection(self) -> None:
         client = self.stomp(heartbeats=(1000, 1000), heart_beat_receive_scale=3)

@@ -195,11 +195,10 @@ public class Jms extends Expect {
         fails("selectors are not supported", () -> main.createConsumer(queue, "a = 1"));
         fails("noLocal subscriptions are not supported", () -> main.createConsumer(main.createTopic("a"), null, true));
         fails("selectors are not supported", () -> main.createBrowser(queue, "a = 1").getEnumeration());
-        fails("AMQ_SCHEDULED_DELAY", () -> main.createProducer().setProperty("AMQ_SCHEDULED_DELAY", 1000L).send(queue, "x"));
+        fails("AMQ_SCHEDULED_PERIOD", () -> main.createProducer().setProperty("AMQ_SCHEDULED_PERIOD", 1000L).send(queue, "x"));
         fails("32 KiB", () -> main.createProducer().setProperty("large", "x".repeat(40_000)).send(queue, "x"));
         fails("percent-encoded", () -> send(main.createQueue("/jms/x"), "x"));
         send(main.createQueue("queue:///jms/x"), "x");
         same(all(main.createConsumer(main.createQueue("queue:///jms/x"))), "x");
-        fails("delayed", () -> main.createProducer().setDeliveryDelay(1000).send(queue, "x"));
     }
 }

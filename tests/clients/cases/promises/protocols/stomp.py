@@ -14,6 +14,7 @@ logging.getLogger("stomp.py").disabled = True
 
 class Stomp(Client):
     refusals = (RefusedError, stomp.exception.NotConnectedException, ConnectionError)
+    client_id = ""
 
     def connect(self) -> None:
         self.responses, self.messages = queue.Queue[Any](), queue.Queue[Any]()
@@ -21,7 +22,7 @@ class Stomp(Client):
         self.on_message = self.messages.put
         self.connection = stomp.Connection12([(HOST, self.login.ports["stomp"])], vhost=self.login.vhost)
         self.connection.set_listener("", self)
-        self.connection.connect(self.login.user, self.login.password)
+        self.connection.connect(self.login.user, self.login.password, headers={"client-id": self.client_id})
         self.ending.callback(self.connection.transport.disconnect_socket)
         self.response()
 
@@ -29,7 +30,7 @@ class Stomp(Client):
         if (frame := self.responses.get(timeout=TIMEOUT)).cmd == "ERROR":
             raise RefusedError(frame.headers, frame.body)
 
-    def do(self, command: str, *arguments: str, **headers: str) -> None:
+    def do(self, command: str, *arguments: str, **headers: Any) -> None:
         """In the names of headers, `_` stands for `-`."""
         getattr(self.connection, command)(*arguments, receipt="r", **{name.replace("_", "-"): it for name, it in headers.items()})
         self.response()
