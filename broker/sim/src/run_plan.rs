@@ -418,7 +418,7 @@ fn clients(rng: &mut Rng, seed: u64) -> Plan {
     clients.push(exact(Program::Combining));
     // Not a draw, which would change the even seeds that tests replay.
     if seed % 2 == 1 {
-        clients.push(exact(Program::Grouped));
+        clients.extend([Program::Grouped, Program::Selecting].map(exact));
     }
     let timed_faults = faults::client_faults(rng, clients.len(), faults_us, has_dead_letters);
     Plan {

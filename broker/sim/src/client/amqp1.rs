@@ -13,7 +13,9 @@ use super::{Client, Role};
 use crate::Violation;
 use crate::ledger::{Ledger, MessageId};
 
-pub const AMQP1_QUEUES: [&str; 3] = ["amqp1-a", "amqp1-b", "amqp1-c"];
+pub const AMQP1_QUEUES: [&str; 3] = ["amqp1-a", "amqp1-b", SELECTING_QUEUE];
+/// Its consumer has a selector that is true for all messages, so its drains wait for a search.
+const SELECTING_QUEUE: &str = "amqp1-c";
 /// Its consumer behaves like Qpid JMS under a `JmsTemplate`.
 pub const JMS_QUEUE: &str = "amqp1-jms";
 const FRAME_BYTES: usize = 16 << 10;
@@ -82,6 +84,12 @@ impl Client {
         let address = [OutValue::Text(&queue)];
         let mut source = address.to_vec();
         let failed = [OutValue::Bool(true)];
+        let filters = [OutValue::Symbol("jms-selector"), OutValue::Text("absent IS NULL")];
+        if queue == SELECTING_QUEUE {
+            // The eighth field has the filters.
+            source.resize(7, OutValue::Null);
+            source.push(OutValue::Map(&filters));
+        }
         if queue == JMS_QUEUE {
             // The ninth field is the default outcome.
             source.resize(8, OutValue::Null);

@@ -68,7 +68,7 @@ pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     Ok(())
 }
 
-async fn delete(amqp: &Amqp, queue: &str) -> Result<(), Stop> {
+pub(super) async fn delete(amqp: &Amqp, queue: &str) -> Result<(), Stop> {
     amqp.connected().await;
     let channel = amqp.open(1).await?;
     channel.delete(queue).await?;

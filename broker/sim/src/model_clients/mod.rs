@@ -16,6 +16,7 @@
 //! | `delay_and_dedup` | a client program: the only user of queues that delay messages, and of queues that drop duplicates |
 //! | `single_active_consumer` | a client program: several consumers, of which one is active |
 //! | `message_groups` | a client program: workers on a queue with message groups |
+//! | `selectors` | a client program: consumers with selectors and JMS groups |
 //! | `consumer_timeout` | a client program: two consumers that must acknowledge in time, of which one never acknowledges |
 //! | `queue_expiry` | a client program: the only user of a queue that is deleted when nobody uses it |
 //! | `amqp_transactions` | a client program: the only user of several queues, in transactions |
@@ -50,6 +51,7 @@ mod queue_model;
 mod queue_operations;
 mod rpc_client;
 mod rpc_server;
+mod selectors;
 mod shared_prefetch;
 pub mod shared_routing_model;
 mod single_active_consumer;
@@ -91,6 +93,8 @@ pub enum Program {
     Single,
     /// Consumes from a queue with message groups.
     Grouped,
+    /// Consumes with selectors and JMS groups.
+    Selecting,
     /// Publishes delayed messages and duplicates, and returns messages to a queue that delays them.
     Waiting,
     /// Has two consumers that must acknowledge in time, of which one never acknowledges.
@@ -148,6 +152,7 @@ impl ModelClient {
             Program::Expiring => Box::pin(message_ttl::live(amqp)),
             Program::Single => Box::pin(single_active_consumer::live(amqp)),
             Program::Grouped => Box::pin(message_groups::live(amqp)),
+            Program::Selecting => Box::pin(selectors::live(amqp)),
             Program::Waiting => Box::pin(delay_and_dedup::live(amqp)),
             Program::Timed => Box::pin(consumer_timeout::live(amqp, shared_model)),
             Program::Leased => Box::pin(queue_expiry::live(amqp, shared_model)),
