@@ -47,6 +47,7 @@ fn states_of(kind: MemoryKind) -> Vec<State> {
                 drop(filled(it, &[("x-max-priority", FieldValue::I64(255))], count))
             }),
             state("message groups", 5_000, message_groups),
+            state("selectors of consumers", 50, selecting_consumers),
             state("deliveries", 10_000, |it, count| filled(it, &[], count).consume(it, "q", "c", false)),
             state("deliveries by basic.get", 2_000, gets),
             state("retries", 10_000, |it, count| {
@@ -60,7 +61,11 @@ fn states_of(kind: MemoryKind) -> Vec<State> {
         MemoryKind::KafkaProducers => vec![state("producers", 2_000, producers)],
         MemoryKind::KafkaGroups => vec![state("groups", 300, groups)],
         MemoryKind::KafkaMembers => vec![state("members of groups", 200, members)],
-        MemoryKind::Topology => vec![state("queues", 50, queues), state("bindings", 500, bindings)],
+        MemoryKind::Topology => vec![
+            state("queues", 50, queues),
+            state("bindings", 500, bindings),
+            state("selectors of bindings", 50, selecting_bindings),
+        ],
         MemoryKind::MqttSessions => vec![state("persistent sessions", 500, |it, count| sessions(it, count, b""))],
         MemoryKind::MqttSubscriptions => {
             vec![state("subscriptions", 50, |it, count| sessions(it, count, b"\x82\x06\0\x01\0\x01t\x01"))]
@@ -233,6 +238,28 @@ fn queues(cluster: &mut Cluster, count: usize) {
 fn bindings(cluster: &mut Cluster, count: usize) {
     let mut client = filled(cluster, &[], 0);
     (0..count).for_each(|number| drop(client.call(cluster, 1, bind("q", "amq.topic", &format!("a.{number}.*")))));
+}
+
+/// Nearly each character becomes a node of the syntax tree.
+fn dense_selector() -> [(&'static str, FieldValue); 1] {
+    [(holdfast_machines::selector::SELECTOR_ARGUMENT, FieldValue::text(&format!("{}a=1", "-a*a+".repeat(200))))]
+}
+
+fn selecting_consumers(cluster: &mut Cluster, count: usize) {
+    let mut client = filled(cluster, &[], 1);
+    for number in 0..count {
+        client.call(cluster, 1, consume_with("q", &number.to_string(), false, &dense_selector()));
+    }
+}
+
+fn selecting_bindings(cluster: &mut Cluster, count: usize) {
+    let mut client = filled(cluster, &[], 0);
+    for mut method in (0..count).map(|number| bind("q", "amq.topic", &number.to_string())) {
+        if let Method::QueueBind { arguments, .. } = &mut method {
+            *arguments = FieldTable::from_entries(dense_selector()).expect("a short name");
+        }
+        client.call(cluster, 1, method);
+    }
 }
 
 fn ask_kafka(cluster: &mut Cluster, count: usize, request: fn(usize) -> Request) {

@@ -74,6 +74,7 @@ mod relays;
 mod repacking;
 mod restored_permissions;
 mod restored_timers;
+mod selectors;
 mod sessions;
 mod short_lived_limits;
 mod shovel_backlogs;

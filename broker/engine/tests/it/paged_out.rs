@@ -10,7 +10,7 @@ const QUEUE: RaftGroupId = RaftGroupId(1);
 
 /// A cluster and the leader of its queue. The queue has `count` messages, and none of them is in any member's memory.
 /// The queue's dead letters go to the queue `dead`.
-fn on_cold_disks(members: usize, count: u64) -> (Cluster, usize) {
+pub fn on_cold_disks(members: usize, count: u64) -> (Cluster, usize) {
     let mut cluster = Cluster::ready(members);
     let mut publisher = cluster.client(0);
     let to_dead = [("x-dead-letter-exchange", ""), ("x-dead-letter-routing-key", "dead")];
@@ -45,7 +45,7 @@ fn on_cold_disks(members: usize, count: u64) -> (Cluster, usize) {
 }
 
 /// Checks that another client of the member can publish, and gets each confirm within 100 ms.
-fn assert_serves(cluster: &mut Cluster, at: usize) {
+pub fn assert_serves(cluster: &mut Cluster, at: usize) {
     let mut other = cluster.client(at);
     other.declare(cluster, "other");
     other.confirm_select(cluster);

@@ -40,6 +40,11 @@ class Libraries(Case):
         until("temporary queues to go", lambda: {it["name"] for it in self.cluster.api("GET", "queues", self.host)} == kept)
 
     @pytest.mark.needs("amqp1")
+    def test_selectors(self) -> None:
+        self.assertEqual(self.start(*JAVA, "Selectors").wait(PATIENCE), 0)
+        self.assertIsNone(self.cluster.ready(self.host, "never"))
+
+    @pytest.mark.needs("amqp1")
     def test_rabbitmq_java(self) -> None:
         self.assertEqual(self.start(*JAVA, "Rabbit", "features").wait(PATIENCE), 0)
 

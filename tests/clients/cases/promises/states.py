@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 
 from confluent_kafka import TopicPartition
 from proton import Message, ulong
+from proton.reactor import Selector
 
 from cases.promises.logins import MosquittoUser, Scram
 from cases.promises.protocols import Amqp, Amqp1, Kafka, Mqtt, Stomp
@@ -102,6 +103,48 @@ class Amqp1Groups(AmqpGroups):
     def send(self, group: str, body: str) -> None:
         with Amqp1(self.login) as client:
             client.connection.create_sender("/queues/q").send(Message(body.encode(), inferred=True, durable=True, group_id=group))
+
+
+class Amqp1Selected(State):
+    """Messages with header fields that only AMQP 1.0 has."""
+
+    def fill(self) -> None:
+        with Amqp1(self.login) as client:
+            for subject in "abc":
+                client.anonymous.send(Message(subject, address="/queues/q", durable=True, subject=subject, creation_time=1.5))
+
+    def check(self) -> None:
+        with Amqp1(self.login) as client:
+            same(client.connection.create_receiver("/queues/q", options=Selector("JMSType = 'c' AND JMSTimestamp = 1500")).receive().body, "c")
+
+
+class AmqpBindingSelectors(State):
+    lacks: ClassVar = NO_MESSAGES
+
+    def fill(self) -> None:
+        with Amqp(self.login) as client:
+            client.channel.exchange_declare("jms", "x-jms-topic", durable=True)
+            client.channel.exchange_bind("jms", "amq.topic", "t", {"x-holdfast-selector": "n > 1"})
+            client.channel.queue_bind("q", "jms", "", {"rjms_erlang_selector": """{'<>',{'ident',<<"n">>},2}."""})
+
+    def check(self) -> None:
+        for number in 1, 2, 3:
+            self.tenant.cluster.publish(self.login.vhost, "t", [str(number)], "amq.topic", headers={"n": number})
+        same([it.body for it in self.tenant.cluster.take(self.login.vhost, "q", 1)], [b"3"])
+
+
+class AmqpJmsGroups(State):
+    """The queue has no declaration for them."""
+
+    def fill(self) -> None:
+        for body in "a1", "a2", "b1":
+            self.tenant.cluster.publish(self.login.vhost, "q", [body], headers={"JMSXGroupID": body[0]})
+
+    def check(self) -> None:
+        with Amqp(self.login) as first, Amqp(self.login) as second:
+            for client, expected in (first, b"a1"), (second, b"b1"):
+                client.channel.basic_qos(prefetch_count=1)
+                same(next(client.channel.consume("q", arguments={"x-holdfast-jms-groups": True}, inactivity_timeout=TIMEOUT))[2], expected)
 
 
 class AmqpDelayed(State):
@@ -577,6 +620,7 @@ ALL: tuple[type[State], ...] = (
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction, KafkaAcls),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
     *(OpenWireSubscription, OpenWireSends),
+    *(Amqp1Selected, AmqpBindingSelectors, AmqpJmsGroups),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),
     *(StompSubscription, ShovelBacklog, Passwords, HttpDefinitions, HttpProtection),
 )

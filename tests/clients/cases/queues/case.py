@@ -11,12 +11,12 @@ from harness.brokers import until
 class Consumer:
     """It acknowledges only when it is told to."""
 
-    def __init__(self, client: Amqp, tag: str, prefetch: int) -> None:
+    def __init__(self, client: Amqp, tag: str, prefetch: int, arguments: dict[str, Any] | None = None) -> None:
         self.client = client
         self.unread: list[str] = []
         self.delivery_tags: dict[str, int] = {}
         client.channel.basic_qos(prefetch_count=prefetch)
-        client.channel.basic_consume("q", self.receive, consumer_tag=tag)
+        client.channel.basic_consume("q", self.receive, consumer_tag=tag, arguments=arguments)
 
     def receive(self, _channel: Any, method: Any, _properties: Any, body: bytes) -> None:
         self.unread.append(body.decode())

@@ -5,6 +5,7 @@
 mod access_cases;
 mod alternate_exchange_cases;
 mod archive_cases;
+mod assignment_cases;
 mod balance_cases;
 mod capacity_cases;
 mod codec_bytes;
@@ -38,6 +39,7 @@ mod repack_cases;
 mod restore_cases;
 mod router_model;
 mod scalability_cases;
+mod selector_cases;
 mod stream_kafka_cases;
 mod stream_log_cases;
 mod stream_meta_cases;

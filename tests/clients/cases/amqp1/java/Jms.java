@@ -192,9 +192,6 @@ public class Jms extends Expect {
 
     static void refusals() {
         var queue = main.createQueue("from");
-        fails("selectors are not supported", () -> main.createConsumer(queue, "a = 1"));
-        fails("noLocal subscriptions are not supported", () -> main.createConsumer(main.createTopic("a"), null, true));
-        fails("selectors are not supported", () -> main.createBrowser(queue, "a = 1").getEnumeration());
         fails("AMQ_SCHEDULED_PERIOD", () -> main.createProducer().setProperty("AMQ_SCHEDULED_PERIOD", 1000L).send(queue, "x"));
         fails("32 KiB", () -> main.createProducer().setProperty("large", "x".repeat(40_000)).send(queue, "x"));
         fails("percent-encoded", () -> send(main.createQueue("/jms/x"), "x"));

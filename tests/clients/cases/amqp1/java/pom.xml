@@ -7,6 +7,9 @@
   <properties><netty.version>4.2.7.Final</netty.version></properties>
   <dependencies>
     <dependency><groupId>com.rabbitmq.client</groupId><artifactId>amqp-client</artifactId><version>1.7.0</version></dependency>
+    <dependency><groupId>com.rabbitmq.jms</groupId><artifactId>rabbitmq-jms</artifactId><version>3.4.0</version></dependency>
+    <dependency><groupId>org.apache.camel</groupId><artifactId>camel-core</artifactId><version>4.14.0</version></dependency>
+    <dependency><groupId>org.apache.camel</groupId><artifactId>camel-jms</artifactId><version>4.14.0</version></dependency>
     <dependency><groupId>org.apache.qpid</groupId><artifactId>qpid-jms-client</artifactId><version>2.9.0</version></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter</artifactId></dependency>
     <dependency><groupId>org.springframework</groupId><artifactId>spring-jms</artifactId></dependency>

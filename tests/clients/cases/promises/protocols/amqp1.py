@@ -3,7 +3,7 @@
 from typing import Any
 
 from proton import ConnectionException, LinkException, Message, symbol
-from proton.reactor import AtMostOnce, Copy
+from proton.reactor import AtMostOnce, Copy, Selector
 from proton.utils import BlockingConnection, SendException
 
 from cases.promises.protocols.client import Client, RefusedError, way
@@ -58,6 +58,18 @@ class Amqp1(Client):
     @way("Read", "Configure", "TopicRead", "MaxQueues")
     def subscribe(self) -> None:
         self.connection.create_receiver(f"/topic/{self.key}")
+
+    @way("Read", "InternalQueues")
+    def consume_with_a_selector(self) -> None:
+        self.connection.create_receiver(f"/queues/{self.queue}", options=Selector("n = 1"))
+
+    @way("Read")
+    def browse_with_a_selector(self) -> None:
+        self.connection.create_receiver(f"/queues/{self.queue}", options=[Copy(), Selector("n = 1")])
+
+    @way("Read", "Configure", "TopicRead", "MaxQueues")
+    def subscribe_with_a_selector(self) -> None:
+        self.connection.create_receiver(f"/topic/{self.key}", options=Selector("n = 1"))
 
     @way("Configure", "MaxQueues")
     def temporary_queue(self) -> None:

@@ -53,6 +53,14 @@ class Stomp(Client):
     def subscribe(self) -> None:
         self.do("subscribe", f"/topic/{self.key}", "s")
 
+    @way("Read", "InternalQueues")
+    def consume_with_a_selector(self) -> None:
+        self.do("subscribe", f"/amq/queue/{self.queue}", "s", "client", selector="n = 1")
+
+    @way("Read", "Configure", "TopicRead", "MaxQueues")
+    def subscribe_with_a_selector(self) -> None:
+        self.do("subscribe", f"/topic/{self.key}", "s", selector="n = 1")
+
     @way("Read", "Configure", "TopicRead", "MaxQueues", "Audit")
     def subscribe_durably(self) -> None:
         self.do("subscribe", f"/topic/{self.key}", "s", "client", durable="true", auto_delete="false", x_queue_name="durable")
