@@ -30,6 +30,9 @@ var (
 	burst     = flag.Int("burst", 1, "messages of a group in a row")
 	consumers = flag.Int("consumers", 0, "each has a connection, and acknowledges each message")
 	ordered   = flag.Bool("ordered", false, "fail if a message overtakes another of its group")
+	selectors = flag.Bool("selectors", false, "each consumer selects the group with its number")
+	jms       = flag.Bool("jms", false, "the header is JMSXGroupID, and consumers ask for JMS groups")
+	header    = "group"
 )
 
 func check(err error) {
@@ -64,14 +67,25 @@ func publish(channel *amqp.Channel, consumed *atomic.Int64) {
 		group := *first + (number / *burst)%*groups
 		binary.BigEndian.PutUint64(body, uint64(group))
 		binary.BigEndian.PutUint64(body[8:], uint64(start)+uint64(number))
-		headers := amqp.Table{"group": fmt.Sprintf("%036d", group)}
+		headers := amqp.Table{header: fmt.Sprintf("%036d", group)}
 		check(channel.Publish("", *queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: headers, Body: body}))
 	}
 }
 
-func consume(channel *amqp.Channel, latest []atomic.Uint64, consumed *atomic.Int64, done func()) {
+func argumentsOf(consumer int) amqp.Table {
+	arguments := amqp.Table{}
+	if *selectors {
+		arguments["x-holdfast-selector"] = fmt.Sprintf("%s = '%036d'", header, consumer)
+	}
+	if *jms {
+		arguments["x-holdfast-jms-groups"] = true
+	}
+	return arguments
+}
+
+func consume(channel *amqp.Channel, arguments amqp.Table, latest []atomic.Uint64, consumed *atomic.Int64, done func()) {
 	check(channel.Qos(prefetch, 0, false))
-	deliveries, err := channel.Consume(*queue, "", false, false, false, false, nil)
+	deliveries, err := channel.Consume(*queue, "", false, false, false, false, arguments)
 	check(err)
 	for delivery := range deliveries {
 		group, number := binary.BigEndian.Uint64(delivery.Body), binary.BigEndian.Uint64(delivery.Body[8:])
@@ -92,6 +106,9 @@ func consume(channel *amqp.Channel, latest []atomic.Uint64, consumed *atomic.Int
 
 func main() {
 	flag.Parse()
+	if *jms {
+		header = "JMSXGroupID"
+	}
 	channels := make([]*amqp.Channel, 1+*consumers)
 	for at := range channels {
 		channels[at] = connect()
@@ -100,8 +117,8 @@ func main() {
 	var consuming sync.WaitGroup
 	consuming.Add(min(*consumers, 1))
 	latest, began := make([]atomic.Uint64, *first+*groups), time.Now()
-	for _, channel := range channels[1:] {
-		go consume(channel, latest, &consumed, consuming.Done)
+	for number, channel := range channels[1:] {
+		go consume(channel, argumentsOf(number), latest, &consumed, consuming.Done)
 	}
 	publish(channels[0], &consumed)
 	consuming.Wait()
