@@ -3,20 +3,23 @@ import java.util.Set;
 import java.util.TreeSet;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
-import org.apache.activemq.ActiveMQMessageProducer;
 import org.apache.activemq.ActiveMQSession;
 import org.apache.activemq.advisory.AdvisorySupport;
 import org.apache.activemq.command.ActiveMQMessage;
 import org.apache.activemq.command.ActiveMQQueue;
 import org.apache.activemq.command.DestinationInfo;
 import org.apache.activemq.command.MessageId;
+import org.apache.activemq.command.ProducerId;
+import org.apache.activemq.command.ProducerInfo;
+import org.apache.activemq.command.SessionId;
 
 /**
  * Moves the named queues, or all, from the broker OLD_URL to the broker NEW_URL: see docs/from-activemq.md.
  * It names no JMS type, so it runs with the libraries of ActiveMQ 5 and 6. It never reads a message's body.
  */
 public class MoveQueues {
-    static final int BATCH_MESSAGES = 200, BATCH_BYTES = 8 << 20, IDLE_MS = 2000;
+    static final int BATCH_MESSAGES = 200, BATCH_BYTES = 8 << 20, IDLE_MS = 2000, TIMEOUT_MS = 30_000;
+    static long producers;
 
     public static void main(String[] names) {
         try (var from = connect("OLD", BATCH_MESSAGES); var to = connect("NEW", 0)) {
@@ -46,7 +49,7 @@ public class MoveQueues {
     static Set<String> queuesOf(ActiveMQConnection broker) throws Exception {
         var advisories = broker.createSession(false, ActiveMQSession.AUTO_ACKNOWLEDGE).createConsumer(AdvisorySupport.QUEUE_ADVISORY_TOPIC);
         Set<String> names = new TreeSet<>();
-        for (ActiveMQMessage advisory; (advisory = (ActiveMQMessage) advisories.receive(IDLE_MS)) != null; ) {
+        for (ActiveMQMessage advisory; (advisory = (ActiveMQMessage) advisories.receive(names.isEmpty() ? TIMEOUT_MS : IDLE_MS)) != null; ) {
             var queue = ((DestinationInfo) advisory.getDataStructure()).getDestination();
             if (!queue.isPattern()) names.add(queue.getPhysicalName());
         }
@@ -61,26 +64,28 @@ public class MoveQueues {
         var target = (ActiveMQSession) to.createSession(true, ActiveMQSession.SESSION_TRANSACTED);
         // This creates even an empty queue, which may have to collect a virtual topic's messages.
         target.createConsumer(queue).close();
-        var producer = ((ActiveMQMessageProducer) target.createProducer(queue)).getProducerInfo().getProducerId();
+        var producer = new ProducerId(new SessionId(to.getConnectionInfo().getConnectionId(), -1), ++producers);
+        to.syncSendPacket(new ProducerInfo(producer));
         var consumer = source.createConsumer(queue);
-        long moved = 0, bytes = 0;
-        ActiveMQMessage received;
-        do {
-            received = (ActiveMQMessage) consumer.receive(IDLE_MS);
-            if (received != null) {
+        long moved = 0;
+        while (true) {
+            var received = (ActiveMQMessage) consumer.receive(IDLE_MS);
+            if (received == null) {
+                var browser = from.createSession(false, ActiveMQSession.AUTO_ACKNOWLEDGE);
+                boolean isEmpty = !browser.createBrowser(queue).getEnumeration().hasMoreElements();
+                browser.close();
+                received = (ActiveMQMessage) consumer.receive(isEmpty ? 1 : TIMEOUT_MS);
+                if (received == null && isEmpty) break;
+                if (received == null) throw new IllegalStateException(queue + " still has messages: stop its clients, and run this again");
+            }
+            for (long count = 1, bytes = 0; received != null; count++) {
                 send(received, new MessageId(producer, ++moved), queue, target);
                 bytes += received.getSize();
+                received = count < BATCH_MESSAGES && bytes < BATCH_BYTES ? (ActiveMQMessage) consumer.receiveNoWait() : null;
             }
-            if (received == null || moved % BATCH_MESSAGES == 0 || bytes >= BATCH_BYTES) {
-                // In this order, a crash repeats a batch, and loses none.
-                target.commit();
-                source.commit();
-                bytes = 0;
-            }
-        } while (received != null);
-        consumer.close();
-        if (source.createBrowser(queue).getEnumeration().hasMoreElements()) {
-            throw new IllegalStateException(queue + " still has messages: stop its clients, and run this again");
+            // In this order, a crash repeats a batch, and loses none.
+            target.commit();
+            source.commit();
         }
         source.close();
         target.close();
