@@ -22,11 +22,14 @@ public class MoveQueues {
     static long producers;
 
     public static void main(String[] names) {
-        try (var from = connect("OLD", BATCH_MESSAGES); var to = connect("NEW", 0)) {
+        try {
+            ActiveMQConnection from = connect("OLD", BATCH_MESSAGES), to = connect("NEW", 0);
             if (System.getenv("OLD_URL").equals(System.getenv("NEW_URL"))) throw new IllegalArgumentException("both URLs are the same");
             for (String name : names.length > 0 ? List.of(names) : queuesOf(from)) {
                 System.out.println(name + ": " + move(new ActiveMQQueue(name), from, to) + " moved");
             }
+            from.close();
+            to.close();
         } catch (Exception error) {
             System.err.println("The move has stopped, and the remaining messages are still in the old broker: " + error);
             System.exit(1);
