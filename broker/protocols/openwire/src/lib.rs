@@ -47,3 +47,4 @@ mod unacked;
 mod tables;
 
 pub use connection::OpenWire;
+pub use message_conversion::REQUEUED;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
+use holdfast_openwire::REQUEUED;
 use holdfast_openwire::codec::{
     self, Ack, Command, ConnectionInfo, ConsumerId, ConsumerInfo, Destination, DestinationKind, Dispatch, Header,
     JmsMessage, LocalTransactionId, ProducerId, ProducerInfo, Pull, TransactionId, TransactionInfo, TransactionStep,
@@ -241,7 +242,8 @@ impl Client {
             return Err("a dispatch beyond the prefetch, or without a pull".into());
         }
         let Some(message) = dispatch.message else { return Ok(()) };
-        let (session, redelivered) = (self.session(), dispatch.redeliveries > 0);
+        let properties = message.properties.unwrap_or_default();
+        let (session, redelivered) = (self.session(), String::from_utf8_lossy(&properties).contains(REQUEUED));
         if let Some(id) = ledger.delivered(session, &message.content.unwrap_or_default(), redelivered) {
             self.held.push((0, id));
             self.openwire.buffered.push(message.id.ok_or("a message without an id")?);

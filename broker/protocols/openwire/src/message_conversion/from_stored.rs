@@ -5,7 +5,9 @@ use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, JMS_GROUP_HEA
 use holdfast_amqp1::codec::{Kind, Value};
 use holdfast_session::adapter::Message;
 
-use super::{CORRELATION_ID, GROUP_SEQUENCE, JMS_TYPE, Origin, REPLY_TOPIC, TIMESTAMP, USER, body, is_reserved};
+use super::{
+    CORRELATION_ID, GROUP_SEQUENCE, JMS_TYPE, Origin, REPLY_TOPIC, REQUEUED, TIMESTAMP, USER, body, is_reserved,
+};
 use crate::codec::fields::Field;
 use crate::codec::typed_values::{MapWriter, read_map};
 use crate::codec::{BodyKind, Destination, DestinationKind, JmsMessage, MessageId, ProducerId};
@@ -64,6 +66,9 @@ pub(crate) fn from_stored(stored: &Message, context: DeliveryContext) -> JmsMess
 /// Sets the fields that are stored as headers, and returns the other headers as properties.
 fn read_headers(headers: &FieldTable, redelivered: bool, message: &mut JmsMessage) -> MapWriter {
     let mut properties = MapWriter::default();
+    if redelivered {
+        properties.add(REQUEUED, &FieldValue::Bool(true));
+    }
     for (name, value) in headers.iter() {
         let number = || value.as_i64().or_else(|| value.as_text()?.parse().ok()).unwrap_or(0);
         let named = |kind| Destination::checked(kind, value.as_text()?);
@@ -79,7 +84,7 @@ fn read_headers(headers: &FieldTable, redelivered: bool, message: &mut JmsMessag
             "x-first-death-queue" => message.original_destination = named(DestinationKind::Queue),
             "x-first-death-reason" => properties.add("dlqDeliveryFailureCause", &value),
             // These are annotations of Qpid JMS, not properties of its application.
-            name if is_reserved(name) || name == USER || name.starts_with("x-opt-jms-") => {}
+            name if is_reserved(name) || [USER, REQUEUED].contains(&name) || name.starts_with("x-opt-jms-") => {}
             name => properties.add(name, &value),
         }
     }

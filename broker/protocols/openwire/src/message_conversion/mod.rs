@@ -16,6 +16,9 @@ pub(crate) use compression::Inflater;
 pub(crate) use from_stored::{DeliveryContext, from_stored, generated_id};
 pub(crate) use to_stored::to_stored;
 
+/// `JMSRedelivered` follows from the count of failures, by which clients also dead-letter. This property marks every
+/// message that has returned to its queue, also from a prefetch or a member that has stopped.
+pub const REQUEUED: &str = "JMS_Holdfast_Requeued";
 const TIMESTAMP: &str = "timestamp_in_ms";
 const GROUP_SEQUENCE: &str = "JMSXGroupSeq";
 const USER: &str = "JMSXUserID";

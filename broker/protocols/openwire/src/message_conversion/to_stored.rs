@@ -7,7 +7,7 @@ use holdfast_session::adapter::{MAX_HEADER_BYTES, Message};
 use holdfast_session::jms;
 
 use super::body::{self, StoredBody};
-use super::{CORRELATION_ID, GROUP_SEQUENCE, JMS_TYPE, Origin, REPLY_TOPIC, TIMESTAMP, USER, is_reserved};
+use super::{CORRELATION_ID, GROUP_SEQUENCE, JMS_TYPE, Origin, REPLY_TOPIC, REQUEUED, TIMESTAMP, USER, is_reserved};
 use crate::codec::fields::Field;
 use crate::codec::typed_values::{MAX_DEPTH, MapWriter, read_map};
 use crate::codec::{DestinationKind, JmsMessage};
@@ -82,7 +82,7 @@ fn properties_of(
             .error(format!("a message's properties are malformed, or nested more than {MAX_DEPTH} deep"))
     })?;
     let (mut headers, mut others) = (headers_of_fields(sent), MapWriter::default());
-    for entry in &entries {
+    for entry in entries.iter().filter(|entry| entry.name != REQUEUED) {
         match entry.value.clone().filter(|_| entry.name.len() <= 255 && !is_reserved(&entry.name)) {
             Some(value) => headers.push((&entry.name, value)),
             None => others.add_unchanged(entry),

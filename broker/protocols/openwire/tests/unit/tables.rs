@@ -56,7 +56,7 @@ fn negotiated() -> Engine {
 
 fn connected() -> Engine {
     let mut engine = negotiated();
-    engine.play([(login("pw", false), "login ann; vhost eu; sync; Link(WatchTemporaryQueues)", "ok")]);
+    engine.play([(login("pw", false), "login ann; vhost eu; Link(WatchTemporaryQueues)", "ok")]);
     engine
 }
 

@@ -52,7 +52,8 @@ public class Ledger {
         MessageConsumer consumer = session.createConsumer(session.createQueue(queue));
         while (true) {
             TextMessage message = (TextMessage) consumer.receive();
-            System.out.println(queue + (message.getJMSRedelivered() ? " redelivered " : " delivered ") + message.getText() + " 0");
+            boolean isRepeated = message.getJMSRedelivered() || message.getBooleanProperty("JMS_Holdfast_Requeued");
+            System.out.println(queue + (isRepeated ? " redelivered " : " delivered ") + message.getText() + " 0");
             System.out.println(queue + " settling " + message.getText());
             try {
                 if (session.getTransacted()) session.commit();
