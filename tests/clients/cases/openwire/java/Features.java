@@ -143,7 +143,9 @@ public class Features {
         XATransactionId xid = new XATransactionId();
         xid.setGlobalTransactionId(new byte[] {1});
         xid.setBranchQualifier(new byte[] {1});
-        fails("XA transactions", () -> xa.start(xid, XAResource.TMNOFLAGS));
+        // The client does not wait for a response to the start.
+        xa.start(xid, XAResource.TMNOFLAGS);
+        fails("XA transactions", () -> xa.end(xid, XAResource.TMSUCCESS));
         fails("XA transactions", () -> xa.recover(XAResource.TMSTARTRSCAN));
         ActiveMQSession session = (ActiveMQSession) session(factory(url), Session.AUTO_ACKNOWLEDGE);
         Message blob = session.createBlobMessage(URI.create("file:/nothing").toURL());
