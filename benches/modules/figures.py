@@ -38,6 +38,12 @@ def report(what: str, samples: list[float], unit: str, at_most: float | None = N
     print(line, flush=True)
 
 
+def require_none(what: str, count: float) -> None:
+    """Reports a number of wrong results. Unlike a missed target, any of them fails the part."""
+    report(what, [count], "", 0)
+    assert not count, f"{what}: {count:g}"
+
+
 def ratios(these: list[float], those: list[float]) -> list[float]:
     return [this / that for this, that in zip(these, those, strict=True)]
 

@@ -34,8 +34,12 @@ class Load:
     # Each message goes to all queues. Only PerfTest can do this, and TLS.
     fan_out: bool = False
     tls: bool = False
-    # Only the Go client can do without.
+    # Only the Go client has these three.
     has_consumers: bool = True
+    # Without confirms, a tick's `confirmed` counts what was sent.
+    has_confirms: bool = True
+    # A queue type. Before each message, its publisher declares an exchange, and its queue with this type.
+    declares: str = ""
 
 
 @dataclass(frozen=True)
@@ -107,6 +111,7 @@ def go(cluster: Cluster, load: Load, queues: Queues) -> Iterator[Running]:
     assert not load.fan_out and not load.tls
     options = f"-members {','.join(cluster.urls()[: load.members])} -queues {','.join(queues.names)} -publishers {load.publishers}"
     options += f" -rate {load.rate} -size {load.size} -window {load.window} -prefetch {load.prefetch} -ack-every {load.ack_every} -consume={load.has_consumers}"
+    options += f" -confirm={load.has_confirms} -declare={load.declares}"
     with talking([programs.go_client(), *options.split()], cluster.folder / "client.log") as talk:
         yield Running(talk.started.pid, cluster.pids, talk.hear_tick)
 

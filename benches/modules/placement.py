@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from clients import Channel, message
-from figures import report
+from figures import report, require_none
 from harness.brokers import Broker, until
 from harness.volumes import MOVES, SmallVolumes
 from suite import Given, Option
@@ -96,7 +96,7 @@ def alarm(given: Given, folder: Path) -> None:
         fill(members, ["large"])
         placed = {f"new-{number}": place(f"new-{number}", "quorum") for number in range(10)}
         elsewhere = [queue for queue, on in placed.items() if not on & full]
-        report("of 10 new queues, full members get", [len(placed) - len(elsewhere)], "", 0)
+        require_none("of 10 new queues, full members get", len(placed) - len(elsewhere))
         report("of 10 MiB, queues on the other members accept", [fill(members, elsewhere, 10) if elsewhere else 0], "MiB", at_least=10)
         assert members.full_members(), "the alarm has ended too early"
 
@@ -110,7 +110,7 @@ def removal(given: Given, folder: Path) -> None:
         until("the reports", lambda: not (held := members.data_mib()) or sum(held) + len(held) >= 3 * stored)
         status, response = members.admin("DELETE", "members/m5")
         print(f"  the removal gets {status}: {response}")
-        report("removals that begin without space", [status != 409], "", 0)
+        require_none("removals that begin without space", status != 409)
         members.resize(2, given.member_mib * 3 // 2)
         until("the removal to be accepted", lambda: status == 200 or members.admin("DELETE", "members/m5")[0] == 200)
         began = time.monotonic()

@@ -15,7 +15,7 @@ import clusters
 import meters
 import programs
 from clusters import MEMBERS, Cluster
-from figures import ratios, report
+from figures import ratios, report, require_none
 from harness.brokers import until
 from members import Members
 from suite import Given, Option, Suite, one_of
@@ -160,7 +160,7 @@ def fleet(given: Given, folder: Path) -> None:
         thirds[0].ask("connected")
         report("from a member's stop until its clients have subscribed again", [time.monotonic() - began], "s", 60)
         report("a message to each client afterwards", [sum(third.ask("publish") for third in thirds)], "s")
-        report("other clients that were disconnected", [sum(third.ask("lost") for third in thirds[1:])], "", 0)
+        require_none("other clients that were disconnected", sum(third.ask("lost") for third in thirds[1:]))
 
 
 OPTIONS = [

@@ -14,7 +14,7 @@ import meters
 from clients import declare_all
 from clusters import MEMBERS, Queues
 from cpu_limits import limited
-from figures import report
+from figures import report, require_none
 from loads import Load, Running, Tick
 from members import Members
 from suite import Given, Option, Suite, positive
@@ -114,7 +114,7 @@ def reconnect(given: Given, folder: Path) -> None:
         assert seen[-1].confirmed >= WITNESS.rate * (MEMBERS - 0.5), "an AMQP client still waits"
         report("longest wait for an AMQP confirm", [max(tick.p99_ms or 0 for tick in seen) / 1000], "s", 2)
         report("attempts to connect that failed", [devices.ask("failed")], "")
-        report("lost sessions", [devices.ask("forgotten")], "", 0)
+        require_none("lost sessions", devices.ask("forgotten"))
 
 
 def growth(given: Given, folder: Path) -> None:
@@ -133,7 +133,7 @@ def growth(given: Given, folder: Path) -> None:
                 devices.settle()
                 found[what] = devices.members.cpu_seconds() - cpu_s
                 report(f"{count:,} sessions, {what}: CPU", [found[what]], "s")
-            report(f"{count:,} sessions: lost", [devices.ask("forgotten")], "", 0)
+            require_none(f"{count:,} sessions: lost", devices.ask("forgotten"))
         return found
 
     few, many = costs(math.ceil(given.sessions / TIMES)), costs(given.sessions)
@@ -162,7 +162,7 @@ def publish(given: Given, folder: Path) -> None:
         usual_ms = statistics.median(tick.p99_ms or math.inf for tick in steady(offering(light), given.seconds / 4))
         report("p99 confirm latency at a fifth of the peak", [usual_ms], "ms")
         with expecting_no_elections(members):
-            report("throughput at five times the peak", [100 * throughput(steady(offering(5 * peak), given.seconds)) / peak], "% of the peak", at_least=80)
+            report("throughput at five times the peak", [100 * throughput(steady(offering(5 * peak), given.seconds)) / peak], "% of the peak", at_least=85)
             ended = time.monotonic()
         received = meters.metric(members.described, RECEIVED)
         report("messages that then wait for the consumers", [meters.metric(members.described, "rabbitmq_queue_messages_ready") / peak], "s of the peak")

@@ -17,7 +17,7 @@ import members
 import readers
 from clients import PATIENCE_S, Channel, Publisher, message, probing
 from clusters import MEMBERS, Cluster
-from figures import ratios, report
+from figures import ratios, report, require_none
 from harness.brokers import until
 from members import Members
 from meters import bytes_from_disk, metric, resident_mib
@@ -271,7 +271,7 @@ def failover(given: Given, folder: Path) -> None:
         confirms, deliveries, wrong = zip(*(turn(f"s{number}") for number in range(given.rounds)), strict=True)
     report("longest wait for a confirm", list(confirms), "s", 1, worst=True)
     report("longest gap between deliveries", list(deliveries), "s", 1, worst=True)
-    report("messages lost, doubled or out of order", [sum(wrong)], "", 0)
+    require_none("messages lost, doubled or out of order", sum(wrong))
 
 
 OPTIONS = [

@@ -43,22 +43,25 @@ def connections(pids: list[int]) -> set[tuple[str, str]]:
 class Network:
     device: int
 
-    @contextlib.contextmanager
-    def delayed(self, pid: int, others: list[int], seconds: float) -> Iterator[None]:
+    def delayed(self, pid: int, others: list[int], seconds: float) -> contextlib.AbstractContextManager[None]:
         """Delays each direction of the connections that one process now has with the others."""
-        between = connections([pid]) & {(far, near) for near, far in connections(others)}
+        return self.delayed_between([pid], others, seconds)
+
+    @contextlib.contextmanager
+    def delayed_between(self, these: list[int], others: list[int], seconds: float) -> Iterator[None]:
+        """The same between two lists of processes, which may overlap."""
+        between = connections(these) & {(far, near) for near, far in connections(others)}
         assert between, "the members have no connections to each other"
         ended = Event()
         with ThreadPoolExecutor() as threads, contextlib.ExitStack() as ending:
             carrying = threads.submit(self.carry, seconds, ended)
             ending.callback(ended.set)
-            for ports in between:
-                for source, destination in ports, ports[::-1]:
-                    rule = f"priority 1 iif lo ipproto tcp sport {source} dport {destination} table {TABLE}"
-                    ip(f"rule add {rule}")
-                    ending.callback(ip, f"rule delete {rule}")
+            for source, destination in between | {(far, near) for near, far in between}:
+                rule = f"priority 1 iif lo ipproto tcp sport {source} dport {destination} table {TABLE}"
+                ip(f"rule add {rule}")
+                ending.callback(ip, f"rule delete {rule}")
             yield
-            assert between <= connections([pid]), "a member has connected again, and so escaped the delay"
+            assert between <= connections(these), "a member has connected again, and so escaped the delay"
         carrying.result()
 
     def carry(self, seconds: float, ended: Event) -> None:

@@ -15,12 +15,18 @@ func (urls amqpBroker) channel(number int) *amqp.Channel {
 
 func (urls amqpBroker) publisher(number int, queue string) send {
 	channel := urls.channel(number)
-	check(channel.Confirm(false))
+	if *confirming {
+		check(channel.Confirm(false))
+	}
 	return func(body []byte) func() {
+		if *declares != "" {
+			check(channel.ExchangeDeclare("declared", "direct", true, false, false, false, nil))
+			must(channel.QueueDeclare(queue, true, false, false, false, amqp.Table{"x-queue-type": *declares}))
+		}
 		message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}
 		confirm := must(channel.PublishWithDeferredConfirm("", queue, false, false, message))
 		return func() {
-			if !confirm.Wait() {
+			if *confirming && !confirm.Wait() {
 				check(errors.New("a message to " + queue + " was not confirmed"))
 			}
 		}

@@ -26,6 +26,8 @@ var (
 	prefetch   = flag.Int("prefetch", 2000, "unacknowledged messages of each consumer")
 	ackEvery   = flag.Int("ack-every", 500, "messages for one acknowledgement")
 	consumes   = flag.Bool("consume", true, "false: the queues get no consumers")
+	confirming = flag.Bool("confirm", true, "false: AMQP publishers use no confirms, and a message counts once it is sent")
+	declares   = flag.String("declare", "", "a queue type: AMQP publishers declare an exchange and their queue before each message")
 )
 
 // Sends a message, and returns a function that waits for its confirm.
