@@ -5,7 +5,7 @@ use holdfast_journal::{Batch, Op};
 use holdfast_machines::AnyEffect;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::{Machine, MachineVersion};
-use holdfast_replica::{HostOutput, STUCK_AFTER};
+use holdfast_replica::{HostOutput, LargeEntryAllowance, STUCK_AFTER};
 
 use crate::cluster::replicas::workers::{Shape, WorkerOutput, lane};
 use crate::io::{Output, Severity};
@@ -41,6 +41,11 @@ impl Member {
         if !self.cx.reuses_segments && has_version() {
             self.cx.reuses_segments = true;
             batch.ops.push(Op::ReuseSegments);
+        }
+        if let Some(allowance) = LargeEntryAllowance::of(&batch, self.cx.now)
+            && let Some(hosts) = self.cluster.replicas.hosts_mut()
+        {
+            hosts.all_mut().for_each(|host| host.allow_for_large_entry(allowance));
         }
         self.cx.write(batch);
     }

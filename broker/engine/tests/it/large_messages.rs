@@ -1,5 +1,6 @@
 //! Messages that take longer between members than the time after which a silent member is suspected.
 
+use crate::test_cluster::timing::Timing;
 use crate::test_cluster::{Cluster, declare};
 use holdfast_engine::admin::AdminAction;
 use holdfast_machines::ids::RaftGroupId;
@@ -99,4 +100,22 @@ fn a_large_message_does_not_delay_the_leases_of_its_receiver() {
     other.wait_confirmed(&mut cluster, 1);
     let waited = cluster.now.since(published);
     assert!(waited < Duration::from_millis(500), "{waited:?}; {:#?}", cluster.events);
+}
+
+/// The leader's disk has other work too, so the write takes over a second there, and half of that on its followers.
+#[test]
+fn a_large_message_on_slow_disks_causes_no_leader_change() {
+    let mut cluster = Cluster::ready(3);
+    cluster.largest_body = 64 << 20;
+    let mut publisher = cluster.client(0);
+    publisher.declare(&mut cluster, "large");
+    publisher.confirm_select(&mut cluster);
+    cluster.lead(QUEUE, 0);
+    cluster.timing.insert(Timing::new(Duration::from_millis(1), 125)).disks[0].megabytes_per_second = 50;
+    publisher.publish_in_frames(&mut cluster, "large", &"x".repeat(64 << 20));
+    publisher.wait_confirmed(&mut cluster, 1);
+    assert_eq!(cluster.leader_of(QUEUE), Some(0), "{:#?}", cluster.events);
+    cluster.stall_disk(0);
+    publisher.publish(&mut cluster, "large", "a disk that has stopped is still left");
+    publisher.wait_confirmed(&mut cluster, 2);
 }

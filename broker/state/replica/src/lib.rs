@@ -59,6 +59,7 @@ pub use archive::export::{Content, ExportBudget, LogExtent, MachineAt, PinId, Re
 pub use archive::log_retention::RetainedForArchive;
 pub use archive::report_log_positions::ReplicaPosition;
 pub use config::HostConfig;
+pub use elections::large_entry_allowance::LargeEntryAllowance;
 pub use forced_recovery::forced_takeover::{NextIncarnation, TakeoverError};
 pub use forced_recovery::missing_payloads::MissingPayloads;
 pub use forced_recovery::read_offline_replica::{Loss, RaftGroupCopy, Tail, VoterSets, new_incarnation_ops};

@@ -16,6 +16,7 @@ pub mod listeners;
 pub mod recovery;
 mod regions;
 pub mod streams;
+pub mod timing;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -91,6 +92,8 @@ pub struct Cluster {
     waiting: Vec<((usize, usize), Input)>,
     /// The members' lines, which can have a limited speed.
     pub lines: Lines,
+    /// If set, writes and frames take time, and the clock has finer steps.
+    pub timing: Option<timing::Timing>,
     /// This member is suspended in the round in which it delivers its first message. The outputs of that round wait
     /// until the member is resumed.
     pub stops_in_round: Option<usize>,
@@ -181,6 +184,7 @@ impl Cluster {
             losses: Vec::new(),
             stopped: Vec::new(),
             lines: Lines::default(),
+            timing: None,
             stops_in_round: None,
             still: BTreeMap::new(),
             silent: Vec::new(),
@@ -397,6 +401,8 @@ impl Cluster {
             Output::Journal(batch) => {
                 if self.disks[at].is_stalled() {
                     self.disks[at].hold(batch);
+                } else if let Some(timing) = &mut self.timing {
+                    timing.write(at, batch);
                 } else {
                     self.inputs.extend(self.disks[at].write(batch).map(|input| (at, input)));
                 }
@@ -424,6 +430,9 @@ impl Cluster {
                     && !self.losses.iter().any(|(from, other, min)| (*from, *other) == (at, *to) && len >= *min)
                 {
                     let input = Input::LinkFrame { link: *link, bytes };
+                    if let Some(timing) = &mut self.timing {
+                        return timing.send(*to, input, self.now);
+                    }
                     match self.stopped.contains(&(at, *to)) {
                         true => self.waiting.push(((at, *to), input)),
                         false => self.inputs.extend(self.lines.send((at, *to), len, input)),
@@ -529,8 +538,12 @@ impl Cluster {
         let end = self.now + time;
         self.settle();
         while self.now < end {
-            self.now = self.now + Duration::from_millis(10);
-            self.inputs.extend(self.lines.carry(10));
+            if let Some(timing) = &mut self.timing {
+                self.inputs.extend(timing.step(&mut self.now, &self.disks));
+            } else {
+                self.now = self.now + Duration::from_millis(10);
+                self.inputs.extend(self.lines.carry(10));
+            }
             for at in 0..self.members.len() {
                 let (now, wall_ms) = (self.now, self.wall_ms(at));
                 if let Some(running) = self.members[at].as_mut() {

@@ -85,7 +85,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             Some((index, ticks)) if index > commit => Some((index, ticks + 1)),
             _ => Some((persisted, 0)),
         };
-        let waits = self.waiting.entry.is_some_and(|(_, ticks)| cx.config.tick * ticks >= cx.config.slow_links);
+        let limit = cx.config.slow_links + cx.large_entry.extra(cx.now);
+        let waits = self.waiting.entry.is_some_and(|(_, ticks)| cx.config.tick * ticks >= limit);
         // If all links are slow, leadership moves from member to member, but ever less often.
         let in_office = cx.config.slow_links_again * 2u32.pow(self.waiting.left.min(MAX_DOUBLINGS));
         if waits && cx.now.since(leads_since) >= in_office {

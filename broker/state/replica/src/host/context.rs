@@ -10,6 +10,7 @@ use holdfast_machines::time::{Duration, Instant};
 
 use crate::archive::log_retention::Archived;
 use crate::config::HostConfig;
+use crate::elections::large_entry_allowance::LargeEntryAllowance;
 use crate::group::in_flight_writes::WriteBatches;
 use crate::host::raft_warnings::RaftWarnings;
 use crate::host_inputs_and_outputs::HostOutput;
@@ -76,6 +77,7 @@ pub(crate) struct Context<E> {
     pub reads_left: u64,
     /// How long the oldest unfinished batch of this member's replica hosts has been at the journal.
     pub disk_age: Duration,
+    pub large_entry: LargeEntryAllowance,
     /// When this member last handed a group over because its followers got entries too late.
     pub left_slow_links: Option<Instant>,
 }

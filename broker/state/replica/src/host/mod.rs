@@ -43,6 +43,7 @@ use tracing::{info, trace};
 use crate::archive::log_retention::{Archived, RetiredReplica};
 use crate::config::HostConfig;
 use crate::elections::announce_stopped_replica::Resignation;
+use crate::elections::large_entry_allowance::LargeEntryAllowance;
 use crate::group::Group;
 use crate::group::in_flight_writes::{AfterWrite, WriteBatches};
 use crate::host::context::{Cache, Context};
@@ -117,6 +118,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             disk_budget,
             catch_up_wait: None,
             disk_age: Duration::ZERO,
+            large_entry: LargeEntryAllowance::default(),
             left_slow_links: None,
             history_until: None,
             raft_warnings: RaftWarnings::new(now),
@@ -626,7 +628,9 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
         if self.cx.draining_until.is_some() {
             self.transfer_all_away();
-        } else if self.oldest_write_age(now).max(self.cx.disk_age) > self.cx.config.slow_disk {
+        } else if self.oldest_write_age(now).max(self.cx.disk_age)
+            > self.cx.config.slow_disk + self.cx.large_entry.extra(now)
+        {
             for group in self.leading_groups() {
                 self.guarded(group, |group, cx| group.leave_slow_disk(cx));
             }

@@ -15,6 +15,7 @@ use holdfast_machines::Machine;
 use holdfast_machines::ids::MemberId;
 use holdfast_machines::time::Instant;
 
+use crate::elections::large_entry_allowance::LargeEntryAllowance;
 use crate::host::Host;
 use crate::host::lifecycle_states::Replica;
 
@@ -52,6 +53,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// never happened. The same links are slow for all groups that this member leads.
     pub fn left_slow_links(&self) -> Option<Instant> {
         self.cx.left_slow_links
+    }
+
+    /// Called when any host of the member writes a very large entry.
+    pub fn allow_for_large_entry(&mut self, allowance: LargeEntryAllowance) {
+        self.cx.large_entry.extend(allowance, self.cx.now);
     }
 
     /// Sets the other members whose disks have stalled. They get no leadership.
