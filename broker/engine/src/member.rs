@@ -291,6 +291,7 @@ impl Member {
             any |= self.cluster.release_visible(&mut self.cx);
             any |= self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
             any |= self.leaders.attach_proven(&mut self.cluster, &mut self.cx);
+            any |= self.leaders.send_counts(&mut self.cluster, &mut self.cx);
             any |= self.leaders.release_copied(&mut self.cluster, &mut self.cx);
             self.cluster.report_applied(&mut self.cx);
             any |= self.leaders.send_stream_ends(&mut self.cluster, &mut self.cx);
@@ -329,6 +330,7 @@ impl Member {
         self.leaders.announce(&mut self.cluster, &mut self.cx);
         self.cluster.network.peers.flush(&mut self.cx.outputs);
         self.leaders.end_round();
+        self.cluster.read_budget.end_round();
         self.cluster.network.backlog.end_round();
         self.cluster.network.compressor.end_round();
         self.clients.logins.admission.end_round(&self.clients.connections, &self.cx);
@@ -373,6 +375,13 @@ impl Member {
             self.shovels.tick_backpressure(&self.cx);
             self.tick_service();
             self.clients.commands.tick_sequences(&mut self.cluster, &mut self.cx);
+            self.clients.tick_counts(&mut self.cluster, &mut self.cx);
+            self.clients.consumers.tick_ack_waits(
+                &self.clients.connections,
+                &mut self.clients.commands,
+                &mut self.cluster,
+                &mut self.cx,
+            );
             self.clients.commands.tick_congestion(&mut self.clients.connections, &self.cx);
             self.clients.commands.drop_orphaned_commands(&self.clients.connections, &self.cx);
             self.leaders.tick_copies(&mut self.cluster, &mut self.cx);

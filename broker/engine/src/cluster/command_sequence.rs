@@ -240,9 +240,9 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
         self.first..self.next_seq()
     }
 
-    /// The unconfirmed commands from this number on, as far as they are tracked.
-    pub(crate) fn tracked_from(&self, seq: u64) -> impl Iterator<Item = &P> {
-        self.retained.iter().skip(seq.saturating_sub(self.first) as usize).filter_map(|it| it.publish.as_ref())
+    /// Those commands, each with what tracks it.
+    pub(crate) fn unconfirmed_commands(&self) -> impl ExactSizeIterator<Item = (&C, Option<&P>)> + DoubleEndedIterator {
+        self.retained.iter().map(|it| (&it.command, it.publish.as_ref()))
     }
 
     /// Whether nothing is under way or awaited, and all commands are tracked ones that satisfy `is_it`.

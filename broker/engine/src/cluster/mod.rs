@@ -55,6 +55,7 @@ use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::membership::readiness::Readiness;
 use crate::cluster::metadata::freshness::Freshness;
 use crate::cluster::metadata::leader_leases_and_replies::MetaLeader;
+use crate::cluster::metadata::repeated_declarations::ReadBudget;
 use crate::cluster::metadata::requests::MetadataRequests;
 use crate::cluster::network::Network;
 use crate::cluster::network::cloned_member_fencing::DuplicateProcesses;
@@ -82,6 +83,7 @@ pub(crate) struct Cluster {
     pub(crate) freshness: Freshness,
     pub(crate) meta_leader: MetaLeader,
     pub(crate) metadata_requests: MetadataRequests,
+    pub(crate) read_budget: ReadBudget,
     pub(crate) network: Network,
     pub(crate) duplicates: DuplicateProcesses,
     pub(crate) time: ClockMonitor,
@@ -109,6 +111,7 @@ impl Cluster {
             freshness: Freshness::new(boot),
             meta_leader: MetaLeader::new(boot),
             metadata_requests: MetadataRequests::default(),
+            read_budget: ReadBudget::default(),
             network,
             duplicates: DuplicateProcesses::new(sequence, now),
             time: ClockMonitor::default(),

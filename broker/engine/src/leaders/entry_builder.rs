@@ -26,6 +26,8 @@ pub(super) struct CommandKinds {
     pub(super) acks: bool,
     pub(super) publishes: u32,
     pub(super) others: bool,
+    /// Those of the others that may delete a queue, or change its consumers or settings.
+    pub(super) changes_queues: bool,
 }
 
 impl CommandKinds {
@@ -38,7 +40,11 @@ impl CommandKinds {
             | QueueCommand::Produce { .. }
             | QueueCommand::ProduceAs { .. }
             | QueueCommand::ProduceIn { .. } => self.publishes += 1,
-            _ => self.others = true,
+            QueueCommand::Stat { .. }
+            | QueueCommand::Get { .. }
+            | QueueCommand::Offer { .. }
+            | QueueCommand::Forward { .. } => self.others = true,
+            _ => (self.others, self.changes_queues) = (true, true),
         }
     }
 }

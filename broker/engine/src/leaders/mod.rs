@@ -29,6 +29,7 @@
 //! | `head_timestamps` | the timestamps of the first messages of queues |
 //! | `disk_reads`, `message_peek` | read messages from the disk; show waiting messages to people |
 //! | `read_mqtt_retained` | pages of MQTT's retained messages |
+//! | `queue_counts` | the counts for a `queue.declare`, without an entry |
 //! | `stream_end_offsets` | tells the gateways of readers where a stream ends |
 //! | `peer_delivery_budget` | limits how many bytes of messages a round sends |
 //! | `transient_queues`, `transient_exchange_cleanup` | queues without Raft; exchanges that end when all members are down |
@@ -52,6 +53,7 @@ pub(crate) mod min_in_sync_replicas;
 pub(crate) mod oldest_message_age;
 mod peer_delivery_budget;
 mod proposal_linger;
+mod queue_counts;
 mod queue_reconciler;
 mod raft_proposals;
 mod read_mqtt_retained;
@@ -89,6 +91,7 @@ pub(crate) struct Leaders {
     linger: ProposalLinger,
     unproven: Vec<announce_and_resend::UnprovenAttach>,
     ended_boots: dead_member_cleanup::EndedBoots,
+    pub(crate) count_queries: queue_counts::CountQueries,
     copies: InSyncTracker,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,

@@ -181,6 +181,7 @@ mod tests {
             acks: text.contains('a'),
             publishes: text.trim_matches(char::is_alphabetic).parse().unwrap_or(0),
             others: text.contains('o'),
+            changes_queues: false,
         };
         let (other_side, next_publish) = (LingerReason::ForMore(Instant(10)), LingerReason::ForMore(Instant(13)));
         for (last, next, has_ready, at_us, expected) in [

@@ -43,6 +43,8 @@ pub(crate) struct LedRaftGroup {
     applied_at: Instant,
     /// The index of the last proposed entry, until it is applied.
     in_flight: Option<u64>,
+    /// The same for the last one with [`CommandKinds::changes_queues`]; `u64::MAX` while it has no index yet.
+    change_in_flight: Option<u64>,
     /// One entry at a time is a sample of the commit latency.
     timed: Option<TimedEntry>,
     /// Payloads that the replica host could not accept yet.
@@ -124,6 +126,13 @@ impl Leaderships {
     /// Whether the group has commands that it has not applied yet.
     pub(super) fn is_proposing(&self, group: RaftGroupId) -> bool {
         self.led.get(&group).is_some_and(|leading| leading.entry.is_some() || leading.in_flight.is_some())
+    }
+
+    /// Whether those commands may delete a queue, or change its consumers or settings.
+    pub(super) fn is_changing_queues(&self, group: RaftGroupId) -> bool {
+        self.led.get(&group).is_some_and(|leading| {
+            leading.change_in_flight.is_some() || leading.entry.as_ref().is_some_and(|it| it.kinds().changes_queues)
+        })
     }
 
     pub(super) fn take_updates(&mut self) -> Vec<RaftGroupId> {
@@ -273,6 +282,9 @@ impl Leaders {
                 entry.push(Batch { origin: None, commands: vec![clock] });
             }
             (leading.last, leading.flowing_at) = (entry.kinds(), None);
+            if leading.last.changes_queues {
+                leading.change_in_flight = Some(u64::MAX);
+            }
             let last_fallback_time =
                 self.fallback_clocks.end(group, stamp, cx).map(|last| (PendingEntry::default(), last));
             for (entry, stamp) in last_fallback_time.into_iter().chain([(entry, stamp)]) {
@@ -309,6 +321,7 @@ impl Leaders {
                 }
             }
         }
+        leading.change_in_flight = leading.change_in_flight.min(leading.in_flight);
         invariant!(leading.refused_bytes == 0, "only waiting payloads count as refused bytes");
     }
 
@@ -507,6 +520,7 @@ impl Leaders {
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
             leading.applied_at = cx.now;
             leading.in_flight.take_if(|proposed| *proposed <= index);
+            leading.change_in_flight.take_if(|proposed| *proposed <= index);
             if let Some(timed) = leading.timed.take_if(|timed| timed.index <= index) {
                 cx.commit_latency.observe(cx.now.since(timed.proposed_at), cx.now);
             }

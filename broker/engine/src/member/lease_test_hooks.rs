@@ -11,6 +11,7 @@ use crate::cluster::network::frame_compression::overheard;
 use crate::cluster::network::peer_message::{Frame, GatewayEffect, PeerMessage};
 use crate::member::Member;
 use crate::peer_protocol::payload_references::ReferenceMessage;
+use crate::peer_protocol::queue_counts::CountMessage;
 
 /// A message between two members that proves a lease, or needs one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +55,9 @@ pub fn observe_lease_messages(from: MemberId, to: MemberId, frame: Bytes) -> Vec
             PeerMessage::QueueEffect { group, .. }
             | PeerMessage::Reference(ReferenceMessage::Deliver { group, .. })
             | PeerMessage::Attached { group, .. } => LeaseMessage::Effect { group },
+            PeerMessage::Count(CountMessage::Response { query, stats: Some(_) }) => {
+                LeaseMessage::Effect { group: query.group }
+            }
             PeerMessage::LeaseRequest { round, .. } => LeaseMessage::Request { round },
             PeerMessage::LeaseProbe { round } => LeaseMessage::Probe { round },
             PeerMessage::LeaseProbeAck { round, term } => LeaseMessage::ProbeAck { round, term },

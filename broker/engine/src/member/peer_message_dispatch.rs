@@ -18,6 +18,7 @@ use crate::command_waiters::Tracked;
 use crate::io::{ConnId, LinkId, Output, Severity};
 use crate::leaders::disk_reads::DeliveriesRequest;
 use crate::member::Member;
+use crate::peer_protocol::queue_counts::CountMessage;
 
 impl Member {
     /// Handles a whole frame. A link that sends messages before its hello is closed.
@@ -238,6 +239,15 @@ impl Member {
             PeerMessage::Reference(message) => self.handle_reference_message(from, message),
             PeerMessage::Pack(message) => {
                 self.leaders.handle_pack_message(from, message, &mut self.cluster, &mut self.cx)
+            }
+            PeerMessage::Count(CountMessage::Ask { query }) => {
+                self.leaders.count_queries.push(from, query, self.cx.now)
+            }
+            PeerMessage::Count(CountMessage::Response { query, stats }) => {
+                self.clients.counts_arrived(query, stats, &mut self.cluster, &mut self.cx)
+            }
+            PeerMessage::AcksWait { group, prefetch } => {
+                self.clients.commands.congestion.acks_wait(group, from, prefetch, self.cx.now)
             }
             PeerMessage::Quota(message) => self.clients.publishers.quotas.receive(from, message, &self.cx),
             PeerMessage::Ship(message) => {

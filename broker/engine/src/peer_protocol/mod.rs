@@ -11,6 +11,7 @@
 //! | `dead_letter_backpressure` | the request for capacity in a full queue; how many letters are on their way |
 //! | `stats_reports`, `shovel_status` | the questions and reports for the management API; those about shovels and federation |
 //! | `queue_browsing` | pages of messages for clients that browse a queue |
+//! | `queue_counts` | the counts for a `queue.declare`, without a log entry |
 //! | `stream_reads` | what the gateways of readers ask the leader and the replicas of a stream |
 //! | `payload_references` | deliveries and packs whose bytes the receiver has in its own replica |
 //! | `kafka` | what members exchange to serve Kafka clients |
@@ -29,6 +30,7 @@ pub(crate) mod health_samples;
 pub(crate) mod kafka;
 pub(crate) mod payload_references;
 pub(crate) mod queue_browsing;
+pub(crate) mod queue_counts;
 pub(crate) mod quotas;
 pub(crate) mod raft_group_ids;
 pub(crate) mod recovery_points;

@@ -30,6 +30,14 @@ pub enum Mutant {
     LeaseOverstayed,
     /// A change of the metadata is confirmed before all members with a lease have applied it.
     AnsweredTooEarly,
+    /// A repeated declaration is answered although a member with a lease lacks its object.
+    RedeclaredTooEarly,
+    /// A declare does not restart the time of `x-expires`.
+    RedeclareNotRenewing,
+    /// The counts of a declare leave out the connection's publishes that are under way.
+    RedeclareOvertakesPublishes,
+    /// A synchronous reply does not wait until the channel's acknowledgements are stored.
+    ReplyOvertakesAcks,
     /// A second process with a member's identity is taken for a restart while the member is still heard.
     SecondProcessBelieved,
     /// A process is believed although its disk lacks what the member has written.

@@ -178,6 +178,8 @@ impl MachineVersion {
     pub const PLACEMENT_BY_BYTES: MachineVersion = MachineVersion(12);
     /// Checkpoints and Raft messages describe how the last terms of a log began.
     pub const TERM_HISTORIES: MachineVersion = MachineVersion(11);
+    /// Gateways read a queue's counts from its leader, and tell each other whose acknowledgements wait behind a flood.
+    pub const COUNT_READS: MachineVersion = MachineVersion(13);
     /// A checkpoint may record that its replica has freed bodies for an incoming Raft snapshot.
     pub const FREED_BODIES: MachineVersion = MachineVersion(13);
     /// Queues keep the marks of JMS producers through a recovery.

@@ -7,7 +7,8 @@
 //! | `sequences_by_raft_group`, `drop_unsent_after_disconnect` | the sequence to each group; what ended sessions leave in it |
 //! | `fan_out_pacing` | the budget under which the copies of a message leave |
 //! | `background_throttle` | sequences for which no client waits share a few slots |
-//! | `publisher_backpressure` | slows publishers to the pace of their queues |
+//! | `publisher_backpressure`, `publish_windows` | slows publishers to the pace of their queues; how much they may have under way |
+//! | `queue_counts` | the counts for a `queue.declare`, by a read or by a command |
 //! | `min_in_sync_replicas` | refuses publishes that would have too few copies |
 //! | `firehose` | copies of messages, for message tracing |
 //! | `drain_for_cluster_takeover` | closes all clients of a cluster that is handed over or superseded |
@@ -18,7 +19,9 @@ mod drop_unsent_after_disconnect;
 pub(crate) mod fan_out_pacing;
 pub(super) mod firehose;
 pub(crate) mod min_in_sync_replicas;
+mod publish_windows;
 mod publisher_backpressure;
+pub(super) mod queue_counts;
 mod sequences_by_raft_group;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,7 +53,8 @@ pub(crate) struct Commands {
     pub(super) in_sync: BTreeMap<RaftGroupId, (u64, u32, Instant)>,
     pub(super) pacing: FanOutPacing,
     pub(super) background: background_throttle::BackgroundSends,
-    congestion: publisher_backpressure::Congestion,
+    pub(crate) congestion: publisher_backpressure::Congestion,
+    pub(super) count_reads: queue_counts::CountReads,
     /// The bytes of copies for message tracing that are under way.
     pub(super) traces_bytes: usize,
 }

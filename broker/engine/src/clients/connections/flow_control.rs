@@ -170,7 +170,7 @@ impl Client {
 
     /// The next request of the session, unless too many copies of earlier publishes are under way.
     pub(in crate::clients) fn next_request(&mut self) -> Option<Request> {
-        if self.has_too_many_copies() { None } else { self.session.poll_request() }
+        if self.has_too_many_copies() || self.is_held_by_window() { None } else { self.session.poll_request() }
     }
 }
 
@@ -255,6 +255,7 @@ impl Connections {
             || !client.held.is_empty()
             || client.has_full_wait_queue()
             || client.has_too_many_copies()
+            || client.is_held_by_window()
             || (answers > 0 && self.charges.has_too_much_output(&client.endpoint))
             || (over && unconfirmed > 0)
             || (was_waiting && client.session.waiting_bytes() > 0);

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_machines::ids::{ChannelRef, ConsumerId, QueueId, RaftGroupId, SessionId};
+use holdfast_machines::planted_bug;
 use holdfast_machines::time::Instant;
 use holdfast_session::{Call, ChannelId, Config, Connection, Mechanism, Refusal, Reply, Request, Settle};
 
@@ -120,6 +121,8 @@ pub(crate) struct Client {
     /// Publishes under way, also of closed channels, counted once for each target queue.
     pub(crate) unfinished: u64,
     pub(crate) fan_out: FanOut,
+    /// See [`Client::is_held_by_window`].
+    pub(in crate::clients) has_filled_window: bool,
     pub(crate) paused: bool,
 
     /// Where the client has published during an alarm, if it must wait for that.
@@ -243,6 +246,7 @@ impl Connections {
         let Some(client) = self.connected.get_mut(&conn) else { return };
         let Some(open) = client.channels.get_mut(&channel) else { return };
         let settles_below = open.settles.next();
+        planted_bug!(ReplyOvertakesAcks => let settles_below = 0);
         if std::mem::take(&mut open.answers_at_once) || open.settles.ended_below(settles_below) {
             return self.reply_now(conn, channel, reply, cx);
         }
@@ -377,6 +381,7 @@ impl Connections {
             unconfirmed_bytes: 0,
             unfinished: 0,
             fan_out: FanOut::Narrow,
+            has_filled_window: false,
             paused: false,
 
             blocked: None,

@@ -85,6 +85,7 @@ impl ConsumerContext<'_> {
         }
         new.ends_with_leader = ends_with_leader;
         new.reserves_messages = rules.as_ref().is_some_and(|rules| rules.is_exclusive || rules.keeps_groups);
+        new.prefetch = prefetch.try_into().ok().filter(|_| !no_ack);
         new.marking = ConsumerMarks::asked_by(arguments);
         let info = cluster.metadata().and_then(|meta| meta.queue(queue));
         new.notes_keys =

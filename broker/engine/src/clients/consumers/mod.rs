@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `consume_cancel_get`, `acknowledgements`, `cancellation` | the life of a consumer |
 //! | `consumer_rules` | selectors, JMS groups and exclusive consumers |
+//! | `ack_waits` | finds fast consumers that wait for their acknowledgements |
 //! | `unacked_count` | how much each channel holds |
 //! | `delivery_count_headers` | the counts that a redelivery shows |
 //! | `queue_browser` | pages of messages that stay in their queue |
@@ -15,6 +16,7 @@
 //! | `planted_bugs` | bugs for the simulator to find |
 
 pub(crate) mod ack_timeouts;
+mod ack_waits;
 mod acknowledgements;
 mod cancellation;
 mod consume_cancel_get;
@@ -29,6 +31,7 @@ pub(super) mod shared_prefetch;
 pub(super) mod unacked_count;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, ShortStr};
@@ -90,6 +93,8 @@ pub(crate) struct Consumer {
     /// Present if the client grants credit itself.
     pub(super) grant: Option<Box<CreditGrant>>,
     pub(crate) no_ack: bool,
+    /// `None` if acknowledgements do not limit its deliveries.
+    prefetch: Option<NonZeroU16>,
     /// When missed deliveries were last requested.
     asked: Option<Instant>,
     /// The running mean of the deliveries' sizes.
@@ -123,6 +128,7 @@ impl Consumer {
             credit_to,
             grant: None,
             no_ack,
+            prefetch: None,
             asked: None,
             mean_bytes: 0,
             is_subscribed: false,
@@ -199,6 +205,7 @@ pub(crate) struct Consumers {
     in_group: BTreeMap<RaftGroupId, BTreeSet<ConsumerId>>,
     /// Consumers that have missed deliveries.
     behind: BTreeSet<ConsumerId>,
+    ack_waits: ack_waits::AckWaits,
     /// Consumers that must acknowledge in time, by the earliest time at which they can be late.
     pub(super) timed: DeadlineQueue<ConsumerId>,
 }

@@ -7,7 +7,7 @@ use holdfast_amqp_codec::ReplyCode;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{RaftGroupId, SessionId};
 use holdfast_machines::meta::{MetaCommand, MetaReply};
-use holdfast_machines::queue::{QueueCommand, QueueReply};
+use holdfast_machines::queue::QueueReply;
 use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::jms::JmsCall;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
@@ -16,6 +16,7 @@ use crate::amqp::convert_arguments_and_errors::refusal_of;
 use crate::clients::Clients;
 use crate::clients::adapters::amqp1_metadata_requests;
 use crate::clients::adapters::jms;
+use crate::clients::commands::queue_counts::CountRequest;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow_control::next_get;
 use crate::clients::consumers::{link_credit, queue_browser, session_delivery};
@@ -345,9 +346,12 @@ impl Clients {
                             cx,
                         );
                     };
-                    let waiter =
-                        Waiter::Call { conn, channel, continuation: Continuation::Present { declaration, queue } };
-                    return self.commands.ask(group, QueueCommand::Stat { queue }, waiter, cluster);
+                    let continuation = Continuation::Present { declaration, queue };
+                    return self.commands.count(
+                        CountRequest { conn, channel, group, queue, continuation },
+                        cluster,
+                        cx,
+                    );
                 }
                 declared(&declaration.name, 0, 0)
             }

@@ -8,11 +8,12 @@
 //! | `http_auth_preflight` | what the HTTP back end must decide before a request is served |
 //! | `resume_throttled_connections` | the requests that wait for quotas |
 //! | `channel_methods` | synchronous methods, and their replies |
-//! | `queue_responses` | confirms, replies and deliveries from groups |
+//! | `queue_responses`, `count_responses` | confirms, replies and deliveries from groups; counts that were read from leaders |
 //! | `resume_pending_work` | work that takes several rounds |
 //! | `teardown`, `finish_after_disconnect` | ends of sessions; the last requests of clients that have closed their socket |
 
 mod channel_methods;
+mod count_responses;
 mod deferred_requests;
 pub(super) mod finish_after_disconnect;
 mod http_auth_preflight;

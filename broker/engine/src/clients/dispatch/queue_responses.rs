@@ -72,6 +72,9 @@ impl Clients {
                 for tracked in ended {
                     self.tracked_ended(tracked, cluster, cx);
                 }
+                if let Some(sequence) = self.commands.sequences.get(group) {
+                    self.commands.congestion.confirmed(group, sequence, &mut self.connections, now);
+                }
             }
             QueueEffect::SequenceGap { expected, .. } => {
                 let Some(sequence) = self.commands.sequences.get_mut(group) else { return };

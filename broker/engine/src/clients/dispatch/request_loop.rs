@@ -280,6 +280,9 @@ impl Clients {
     /// Ends an inner session, after it has handled the bytes that it has got.
     pub(crate) fn close_inner(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         self.pump(conn, cluster, cx);
+        while self.connections.connected.get_mut(&conn).is_some_and(|it| std::mem::take(&mut it.has_filled_window)) {
+            self.pump(conn, cluster, cx);
+        }
         self.client_closed(conn, cluster, cx);
     }
 }

@@ -124,6 +124,7 @@ impl Publishers {
             gate.and_then(|gate| self.route(gate, &publish, from.as_ref(), &mut targets, connections, cluster));
         match routed {
             Ok(properties) => {
+                let has_confirms = publish.confirm;
                 let routed = RoutedPublish { publish, properties, targets: &targets };
                 if let Some(mut outgoing) = self.accept_publish(conn, routed, connections, commands, cluster, cx) {
                     outgoing.from = from;
@@ -136,6 +137,7 @@ impl Publishers {
                             (copy.seq, copy.confirm) = (u64::MAX, false);
                         }
                         commands.send_publish(copy, target, targets.len() > 1, connections, cluster);
+                        commands.hold_if_window_is_full(target.group, conn, has_confirms, connections, cx.now);
                     }
                 }
             }

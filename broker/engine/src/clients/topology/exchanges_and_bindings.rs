@@ -11,6 +11,7 @@ use crate::clients::gate::ClientGate;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_exchange};
 use crate::clients::topology::per_connection_limits::Object;
 use crate::cluster::Cluster;
+use crate::cluster::metadata::repeated_declarations::ask_unless_repeated;
 use crate::command_waiters::{Continuation, Waiter};
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -122,7 +123,7 @@ impl PermittedChange {
         }
         let user = connections.endpoint(conn).map(|endpoint| &*endpoint.identity);
         let command = charged(self.0, user, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
-        cluster.ask_metadata(command, Waiter::Call { conn, channel, continuation: Continuation::Done });
+        ask_unless_repeated(command, Waiter::Call { conn, channel, continuation: Continuation::Done }, cluster, cx);
         Ok(())
     }
 }

@@ -12,12 +12,14 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use crate::amqp::convert_arguments_and_errors::{arguments_of, refusal_of};
 use crate::clients::adapters::jms;
 use crate::clients::adapters::openwire_advisories::record_creator;
+use crate::clients::commands::queue_counts::CountRequest;
 use crate::clients::gate::{ClientGate, PermittedQueue};
 use crate::clients::streams::refuse_for_stream;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};
 use crate::clients::topology::per_connection_limits::Object;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
+use crate::cluster::metadata::repeated_declarations::ask_unless_repeated;
 use crate::command_waiters::{Continuation, Declaration, Waiter};
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -50,8 +52,11 @@ pub(in crate::clients) fn declare(
     };
     if passive {
         let PermittedQueue { queue, group, .. } = gate.queue_of(&call)?;
-        let waiter = Waiter::Call { conn, channel, continuation: Continuation::Counts { name } };
-        commands.ask(group, QueueCommand::Stat { queue }, waiter, cluster);
+        commands.count(
+            CountRequest { conn, channel, group, queue, continuation: Continuation::Counts { name } },
+            cluster,
+            cx,
+        );
         return Ok(());
     }
     admit(&name, arguments, gate)?;
@@ -86,8 +91,13 @@ pub(in crate::clients) fn declare(
     };
     let user = connections.endpoint(conn).map(|endpoint| &*endpoint.identity);
     let command = charged(command, user, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
-    let name = declared;
-    ask_to_declare(conn, channel, Box::new(Declaration { name, exclusive, command, repeats: 3 }), cluster);
+    let declaration = Box::new(Declaration { name: declared, exclusive, command: command.clone(), repeats: 3 });
+    ask_unless_repeated(
+        command,
+        Waiter::Call { conn, channel, continuation: Continuation::Declare(declaration) },
+        cluster,
+        cx,
+    );
     Ok(())
 }
 

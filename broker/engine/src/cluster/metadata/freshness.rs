@@ -7,6 +7,7 @@ use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
 
 use crate::cluster::Cluster;
 use crate::cluster::metadata::freshness_leases::LeaseHolder;
+use crate::cluster::metadata::repeated_declarations::Visibility;
 use crate::cluster::network::Network;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
@@ -16,6 +17,7 @@ use crate::io::Severity;
 pub(crate) struct Freshness {
     lease: LeaseHolder,
     applied: u64,
+    pub(super) visibility: Visibility,
     /// Whether the leader of group 0 has yet to be told of `applied`.
     is_unreported: bool,
     /// The index at which the replay of group 0's log ends. `None` except after a start.
@@ -24,7 +26,13 @@ pub(crate) struct Freshness {
 
 impl Freshness {
     pub(crate) fn new(boot: BootId) -> Self {
-        Self { lease: LeaseHolder::of(boot), applied: 0, is_unreported: false, replay_until: None }
+        Self {
+            lease: LeaseHolder::of(boot),
+            applied: 0,
+            visibility: Visibility::default(),
+            is_unreported: false,
+            replay_until: None,
+        }
     }
 
     /// The index up to which this member has applied group 0.
@@ -131,6 +139,7 @@ impl Cluster {
         if self.metadata().is_none() {
             return; // A lease is of no use without a sound replica of the metadata.
         }
+        self.freshness.visibility.tick(applied, now);
         if self.leaders.leads(RaftGroupId::META) {
             self.meta_leader.prove_leases(&mut self.replicas, &mut self.network, cx);
         }

@@ -8,6 +8,7 @@
 //! | `freshness` | `Freshness`: how far the copy here is applied, and the lease that proves it fresh |
 //! | `requests` | `MetadataRequests`: this member's commands to the metadata |
 //! | `leader_leases_and_replies` | `MetaLeader`: the leader grants leases, and responds once a change is visible everywhere |
+//! | `repeated_declarations` | responds to declarations that change nothing, without a command |
 //! | `freshness_leases` | the rules of leases, for holder and granter |
 //! | `create_or_replace_replica` | what happens if this member's replica of group 0 is lost |
 
@@ -15,4 +16,5 @@ pub(crate) mod create_or_replace_replica;
 pub(crate) mod freshness;
 pub(crate) mod freshness_leases;
 pub(crate) mod leader_leases_and_replies;
+pub(crate) mod repeated_declarations;
 pub(crate) mod requests;

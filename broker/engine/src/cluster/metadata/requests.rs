@@ -25,6 +25,8 @@ pub(crate) struct MetadataRequests {
     is_dirty: bool,
     /// Effects that have arrived before this member has applied their entries, each with the entry's index.
     early_effects: Vec<(u64, MetaEffect)>,
+    /// The number of the last request that is not a declaration.
+    pub(super) last_possible_deletion: u64,
 }
 
 impl MetadataRequests {
@@ -76,6 +78,7 @@ impl MetadataRequests {
     pub(crate) fn forget(&mut self, leaders: &KnownLeaders) {
         self.sequence = Default::default();
         self.early_effects.clear();
+        self.last_possible_deletion = 0;
         if let Some((leader, term)) = leaders.announced(RaftGroupId::META) {
             self.sequence.led_by(leader, term);
         }
@@ -90,6 +93,9 @@ impl MetadataRequests {
         }
         if let Err(refusal) = command.check_patterns() {
             return network.send_to_self(ToSelf::Response(waiter, MetaReply::Refused { refusal }));
+        }
+        if !command.is_declaration() {
+            self.last_possible_deletion = self.sequence.next_seq();
         }
         self.sequence.push(command, 256, Some(waiter));
         self.is_dirty = true;
@@ -170,6 +176,7 @@ impl Cluster {
             }
             MetaEffect::Ended { boot } if boot == own => self.network.send_to_self(ToSelf::BootIsOver(boot)),
             MetaEffect::Reply { boot, seq, reply } if boot == own => {
+                self.freshness.visibility.response_arrived(index);
                 if let Some(waiter) = self.metadata_requests.sequence.replied(seq, now) {
                     self.network.send_to_self(ToSelf::Response(waiter, reply));
                 }

@@ -23,6 +23,7 @@ use crate::peer_protocol::dead_letter_backpressure::CapacityRequest;
 use crate::peer_protocol::health_samples::HealthSampleReport;
 use crate::peer_protocol::kafka::KafkaMessage;
 use crate::peer_protocol::payload_references::{PackMessage, ReferenceMessage};
+use crate::peer_protocol::queue_counts::CountMessage;
 use crate::peer_protocol::quotas::QuotaMessage;
 use crate::peer_protocol::recovery_points::PointMessage;
 use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
@@ -276,6 +277,13 @@ pub(crate) enum PeerMessage {
         is_last: bool,
         part: Box<ReportPart>,
     },
+    /// This message and the next need [`holdfast_machines::MachineVersion::COUNT_READS`].
+    Count(CountMessage),
+    /// The sender's consumers of the group, which have this prefetch together, mostly wait for their acknowledgements.
+    AcksWait {
+        group: RaftGroupId,
+        prefetch: u64,
+    },
     Quota(QuotaMessage),
     Reference(ReferenceMessage),
     Pack(PackMessage),
@@ -310,6 +318,8 @@ impl PeerMessage {
             | Self::AlarmCauses(_)
             | Self::AskClock(_)
             | Self::Clock { .. }
+            | Self::MetaApplied { .. }
+            | Self::AcksWait { .. }
             | Self::LeaseRequest { .. }
             | Self::LeaseProbe { .. }
             | Self::LeaseProbeAck { .. }
@@ -488,6 +498,11 @@ impl Codec for PeerMessage {
             Self::MetadataDamaged { generation } => tagged(out, 33, |out| generation.encode(out)),
             Self::RejoinMetadata { generation } => tagged(out, 34, |out| generation.encode(out)),
             Self::Barrier(message) => tagged(out, 35, |out| message.encode(out)),
+            Self::Count(message) => tagged(out, 220, |out| message.encode(out)),
+            Self::AcksWait { group, prefetch } => tagged(out, 221, |out| {
+                group.encode(out);
+                prefetch.encode(out);
+            }),
             Self::Quota(message) => tagged(out, 185, |out| message.encode(out)),
             Self::Reference(message) => tagged(out, 210, |out| message.encode(out)),
             Self::Pack(message) => tagged(out, 211, |out| message.encode(out)),
@@ -652,6 +667,8 @@ impl Codec for PeerMessage {
                 commit: Codec::decode(input)?,
                 fenced: Codec::decode(input)?,
             },
+            220 => Self::Count(Codec::decode(input)?),
+            221 => Self::AcksWait { group: Codec::decode(input)?, prefetch: Codec::decode(input)? },
             185 => Self::Quota(Codec::decode(input)?),
             210 => Self::Reference(Codec::decode(input)?),
             211 => Self::Pack(Codec::decode(input)?),

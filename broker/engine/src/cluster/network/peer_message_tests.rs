@@ -9,6 +9,7 @@ use crate::cx::rng::Rng;
 use crate::peer_protocol::archive_status::CutChange;
 use crate::peer_protocol::health_samples::{Cause, HealthSample, SlowFinding, SpeedStatus};
 use crate::peer_protocol::payload_references::Checksum;
+use crate::peer_protocol::queue_counts::CountQuery;
 use crate::peer_protocol::stream_reads::{
     EndOffsets, Filter, Isolation, RangeRequest, RangeStart, Record, RecordRange, StreamId,
 };
@@ -86,6 +87,7 @@ fn a_plain_report_leaves_the_details_out() {
 
 fn samples() -> Vec<PeerMessage> {
     let consumer = ConsumerId::default();
+    let query = CountQuery { boot: BootId(4), number: 9, group: RaftGroupId(3), queue: QueueId(4), confirmed: 7 };
     let question = ClockQuery { boot: BootId(4), asked: holdfast_machines::time::Instant(5) };
     let stream = StreamId { group: RaftGroupId(3), queue: QueueId(4) };
     let place = RangeStart {
@@ -185,6 +187,9 @@ fn samples() -> Vec<PeerMessage> {
             alarms: Alarms { memory: true, disk: false, transient: true },
             draining: true,
         }),
+        PeerMessage::Count(CountMessage::Ask { query }),
+        PeerMessage::Count(CountMessage::Response { query, stats: Some(Default::default()) }),
+        PeerMessage::AcksWait { group: RaftGroupId(3), prefetch: 10 },
         PeerMessage::AskClock(question),
         PeerMessage::Clock { query: question, wall_ms: 1_700_000_000_000, agreed_ms: Some(6) },
         PeerMessage::Invite(Invite {

@@ -470,6 +470,11 @@ impl Peer {
         Some(self.boot).filter(|boot| *boot != BootId(0))
     }
 
+    /// Whether it was heard so recently that it cannot suspect this member yet, even if its links were reset since.
+    pub(crate) fn is_in_touch(&self, now: Instant) -> bool {
+        self.is_direct() && now.since(self.heard_directly) <= SUSPECT_AFTER_RESET
+    }
+
     pub(crate) fn last_heard(&self) -> Instant {
         self.last_heard
     }

@@ -23,6 +23,7 @@ use super::replies_and_changes::{Change, MetaEffect, MetaReply, Refusal};
 use super::settings::policies::EffectivePolicy;
 use super::topology::memory_accounting::Accounts;
 use super::topology::queues::Declarer;
+use super::topology::repeated_declarations::CreationIndexes;
 use super::topology::transient_queue_index::TransientQueueIndex;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Positioned, Reader, Writer};
 use crate::command_deduplication::{Admission, Sequences};
@@ -124,6 +125,8 @@ pub struct MetaMachine {
     /// Not in snapshots: the queues that held the delayed messages of exchanges which the present command has deleted.
     /// These queues are deleted next.
     pub(super) orphans: Vec<QueueId>,
+    /// Not in snapshots either.
+    pub(super) creations: CreationIndexes,
     /// Derived from exchanges, bindings and queues.
     pub(super) router: Router,
     /// Derived from queues and policies: the effective policy of each queue that a policy matches.
@@ -207,6 +210,7 @@ impl MetaMachine {
 
     fn apply_command(&mut self, meta: &ApplyMeta, command: MetaCommand, effects: &mut Vec<MetaEffect>) -> MetaReply {
         let mut changes = Vec::new();
+        self.record_creations(&command, meta.index);
         let outcome = self.run(meta, command, &mut changes);
         self.drop_orphans(&mut changes);
         effects.extend(changes.into_iter().map(|change| MetaEffect::Changed { change }));

@@ -11,7 +11,7 @@
 use super::command::QueueSettings;
 use super::dead_letter_store::{DeathReason, RemovedMessages};
 use super::deduplication::DeduplicationIndex;
-use super::effect::QueueEffect;
+use super::effect::{QueueEffect, QueueStats};
 use super::limit_and_delivery_settings::QueueLimits;
 use super::machine::{QueueMachine, size_of};
 use super::message_properties::{QueueingProperties, delay_ms};
@@ -103,6 +103,16 @@ impl QueueMachine {
     /// Unix epoch.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         self.deadlines.first().map(|(at_ms, _)| *at_ms)
+    }
+
+    /// What [`super::QueueCommand::Stat`] would reply in an entry of this time. `None` if that entry would also change
+    /// something, or if the queue is not there to stay.
+    pub fn stats_without_entry(&self, id: QueueId, now_ms: u64) -> Option<QueueStats> {
+        let queue = self.queues.get(&id)?;
+        let needs_renewal = queue.limits.expires_ms.is_some();
+        planted_bug!(RedeclareNotRenewing => let needs_renewal = false);
+        let is_due = self.next_deadline_ms().is_some_and(|at_ms| at_ms <= now_ms.max(self.time_ms()));
+        (!needs_renewal && !is_due && !queue.leaving && !self.has_gap).then(|| queue.stats())
     }
 
     /// True if there are queues that are deleted when nobody uses them.

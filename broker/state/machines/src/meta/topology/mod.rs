@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `vhosts_exchanges_bindings` | virtual hosts, exchanges and bindings |
 //! | `queues` | declaration and deletion of queues; the arguments that are accepted |
+//! | `repeated_declarations` | declarations that would change nothing |
 //! | `queue_types` | the table of what each type of queue accepts |
 //! | `internal_queues` | the table of what may be done with the broker's own queues |
 //! | `memory_accounting`, `memory_budget` | who has created what, and how much memory all of it may take |
@@ -28,6 +29,7 @@ pub(super) mod partition_guard;
 pub(super) mod queue_types;
 pub(super) mod queues;
 pub(super) mod refuse_publishes_before_delete;
+pub(super) mod repeated_declarations;
 pub(super) mod super_streams;
 pub(super) mod topic_repair;
 pub(super) mod transient_queue_index;

@@ -324,7 +324,7 @@ fn locked(queue: &QueueInfo) -> Refusal {
     Refusal { code: 405, text }
 }
 
-fn check_equivalent(present: &QueueInfo, asked: &QueueInfo, version: MachineVersion) -> Result<(), Refusal> {
+pub(super) fn check_equivalent(present: &QueueInfo, asked: &QueueInfo, version: MachineVersion) -> Result<(), Refusal> {
     if asked.exclusive.is_some() != present.exclusive.is_some() {
         return Err(locked(present));
     }

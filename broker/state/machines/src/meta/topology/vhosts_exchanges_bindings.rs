@@ -379,7 +379,12 @@ fn check_match_argument(binding: &Binding) -> Result<(), Refusal> {
     Err(Refusal { code: 406, text })
 }
 
-fn check_equivalent(vhost: &str, name: &str, present: &ExchangeInfo, asked: &ExchangeInfo) -> Result<(), Refusal> {
+pub(super) fn check_equivalent(
+    vhost: &str,
+    name: &str,
+    present: &ExchangeInfo,
+    asked: &ExchangeInfo,
+) -> Result<(), Refusal> {
     let what = format!("exchange '{name}' in vhost '{vhost}'");
     if present.kind != asked.kind {
         return Err(inequivalent("type", &what, &quoted(asked.kind), &quoted(present.kind)));
