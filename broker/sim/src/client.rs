@@ -538,7 +538,7 @@ impl Client {
             }
             Method::ConfirmSelectOk {} if matches!(self.role, Role::Mover { .. }) => self.qos(message_mover::PREFETCH),
             Method::ConfirmSelectOk {} => self.ready(),
-            Method::BasicQosOk {} => self.qos_ok(now_us, ledger),
+            Method::BasicQosOk {} | Method::ExchangeDeclareOk {} => self.qos_ok(now_us, ledger),
             Method::BasicConsumeOk { .. } => self.ready(),
             Method::BasicAck { delivery_tag, multiple } => self.confirmed(now_us, delivery_tag, multiple, ledger),
             Method::BasicNack { delivery_tag, multiple, .. } => self.refused(now_us, delivery_tag, multiple, ledger),

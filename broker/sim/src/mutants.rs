@@ -126,6 +126,14 @@ mutations! {
     LeaseOverstayed,
     /// A change of the metadata is answered before all members with a lease have applied that change.
     AnsweredTooEarly,
+    /// A repeated declaration is answered although a member with a lease lacks its object.
+    RedeclaredTooEarly,
+    /// A declare does not restart the time of `x-expires`.
+    RedeclareNotRenewing,
+    /// The counts of a declare leave out the connection's publishes that are under way.
+    RedeclareOvertakesPublishes,
+    /// A synchronous reply does not wait until the channel's acknowledgements are stored.
+    ReplyOvertakesAcks,
     /// A second process with a member's identity is taken for a restart while the member is still heard.
     SecondProcessBelieved,
     /// A process is believed although its disk lacks what the member has written.
@@ -436,7 +444,7 @@ impl Mutation {
             | Self::TombstoneIgnored
             | Self::MarksShifted
             | Self::AssignedBeforeRevoked => Profile::Kafka,
-            Self::ResendNotDeduplicated => Profile::Mixed,
+            Self::ResendNotDeduplicated | Self::ReplyOvertakesAcks => Profile::Mixed,
             Self::RepairedWithHoles => Profile::Rot,
             Self::ReceiptTooEarly | Self::PacketIdsForgotten => Profile::Dialects,
             Self::ExchangeStoredTwice | Self::ExchangesConfused | Self::PacketIdsRecovered => Profile::Dialects,
@@ -448,6 +456,9 @@ impl Mutation {
             Self::EffectsWithoutLease => Profile::Fault(8),
             Self::LeaseOverstayed
             | Self::AnsweredTooEarly
+            | Self::RedeclaredTooEarly
+            | Self::RedeclareNotRenewing
+            | Self::RedeclareOvertakesPublishes
             | Self::CreditForgotten
             | Self::StoredInOne
             | Self::ConfirmedByNumber

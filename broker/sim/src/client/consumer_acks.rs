@@ -1,6 +1,6 @@
 //! The consumer side of a simulated client: acknowledges, rejects or requeues its deliveries.
 
-use holdfast_amqp_codec::Method;
+use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 
 use super::{ACKS_PER_SYNC, Client, POISONED, PoisonHandling, Role};
 use crate::ledger::{Ledger, MessageId};
@@ -74,9 +74,26 @@ impl Client {
             self.awaiting_sync = std::mem::take(&mut self.acked);
             self.waiting_since.get_or_insert(now_us);
             match self.role {
+                Role::Consumer { .. } if self.awaiting_sync.len().is_multiple_of(2) => {
+                    self.send(&repeated_declaration())
+                }
                 Role::Consumer { prefetch } => self.qos(prefetch),
                 _ => self.qos(1),
             }
         }
+    }
+}
+
+/// It needs no log entry, but its answer must prove earlier settlements like any other.
+fn repeated_declaration() -> Method {
+    Method::ExchangeDeclare {
+        exchange: ShortStr::from_static("amq.direct"),
+        kind: ShortStr::from_static("direct"),
+        passive: false,
+        durable: true,
+        auto_delete: false,
+        internal: false,
+        no_wait: false,
+        arguments: FieldTable::default(),
     }
 }

@@ -210,7 +210,8 @@ impl Channel {
         })
     }
 
-    async fn reply(&self, to: &str) -> Result<Method, Stop> {
+    /// Awaits the answer to a method from [`Self::send`].
+    pub async fn reply(&self, to: &str) -> Result<Method, Stop> {
         self.until(format!("the answer to {to}"), |channel| channel.replies.pop_front()).await
     }
 

@@ -49,6 +49,7 @@ pub(super) async fn live(amqp: Amqp, shared_model: Rc<RefCell<SharedModel>>) -> 
 async fn play(amqp: &Amqp, shared_model: &RefCell<SharedModel>, bound: &mut Bound) -> Result<(), Stop> {
     amqp.connected().await;
     let channel = amqp.open(1).await?;
+    let second = amqp.open(2).await?;
     declare_exchange(&channel).await?;
     while !amqp.is_draining() {
         let set = |exchange: &str, leads: RouteTarget| shared_model.borrow_mut().set(exchange, &bound.name, leads);
@@ -63,7 +64,14 @@ async fn play(amqp: &Amqp, shared_model: &RefCell<SharedModel>, bound: &mut Boun
         for _ in 0..amqp.range(0, 4) {
             amqp.pause(amqp.range(0, 100_000)).await?;
             set(EXCHANGE, RouteTarget::Changing);
-            bind(&channel, &bound.name).await?;
+            channel.send(&binding(&bound.name));
+            if amqp.chance(50) {
+                // The answer to a repeat promises as much as the first one, which may still wait for a member.
+                amqp.pause(amqp.range(0, 40_000)).await?;
+                second.call(&binding(&bound.name)).await?;
+                set(EXCHANGE, here());
+            }
+            channel.reply("queue.bind").await?;
             set(EXCHANGE, here());
             amqp.pause(amqp.range(0, 300_000)).await?;
             if amqp.chance(60) {
@@ -123,16 +131,15 @@ async fn declare_exchange(channel: &Channel) -> Result<(), Stop> {
     channel.call(&declare).await.map(drop)
 }
 
-async fn bind(channel: &Channel, name: &str) -> Result<(), Stop> {
+fn binding(name: &str) -> Method {
     let name = ShortStr::truncated(name);
-    let bind = Method::QueueBind {
+    Method::QueueBind {
         queue: name.clone(),
         exchange: ShortStr::from_static(EXCHANGE),
         routing_key: name,
         no_wait: false,
         arguments: FieldTable::default(),
-    };
-    channel.call(&bind).await.map(drop)
+    }
 }
 
 async fn unbind(channel: &Channel, name: &str) -> Result<(), Stop> {

@@ -53,7 +53,8 @@ async fn play(amqp: &Amqp, model: &mut QueueModel) -> Result<(), Stop> {
             break;
         }
         match amqp.range(0, 100) {
-            0..22 => publish(amqp, &channel, model, amqp.range(1, 6), true).await?,
+            0..5 => publish_and_declare(amqp, &channel, model).await?,
+            5..22 => publish(amqp, &channel, model, amqp.range(1, 6), true).await?,
             22..44 => get(amqp, &channel, model).await?,
             44..56 => settle(amqp, &channel, MAIN, model),
             56..64 => count(&channel, model, 0).await?,
@@ -115,6 +116,19 @@ pub(super) async fn publish(
         }
     }
     Ok(())
+}
+
+/// Declares the queue again while publishes are on their way. It must count them.
+async fn publish_and_declare(amqp: &Amqp, channel: &Channel, model: &mut QueueModel) -> Result<(), Stop> {
+    send(amqp, channel, model, amqp.range(1, 4), true);
+    let declared = channel.call(&model.declaration()).await?;
+    model.synced(MAIN);
+    channel.outcomes().await?;
+    model.all_stored();
+    match declared {
+        Method::QueueDeclareOk { message_count, .. } => model.counts("a repeated declare", message_count),
+        other => Err(Stop::Broken(format!("{} answers a declare", other.name()))),
+    }
 }
 
 async fn get(amqp: &Amqp, channel: &Channel, model: &mut QueueModel) -> Result<(), Stop> {
