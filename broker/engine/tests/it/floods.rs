@@ -114,12 +114,14 @@ fn a_consumer_with_a_large_prefetch_gets_most_of_a_flood() {
 
 #[test]
 fn a_slow_consumer_does_not_slow_a_publisher() {
-    let stored = |mut flood: Flood| flood.steady_second().stored + flood.run(SECOND).stored;
-    let alone = stored(Flood::new(0, 40));
-    for prefetch in [1, 100] {
-        let beside = stored(Flood::new(0, 40).with_worker(prefetch, Duration::from_millis(10)));
-        println!("prefetch {prefetch}: {beside}; alone {alone}");
-        assert!(beside * 100 >= alone * 97);
+    for (time_per_message, gives_way) in [(Duration::from_millis(10), false), (Duration::ZERO, true)] {
+        let mut flood = Flood::new(0, 20).with_worker(2, time_per_message);
+        flood.run(SECOND * 3 / 2);
+        let has_small_window = (0..20).any(|_| {
+            flood.run(SECOND / 10);
+            flood.cluster.member(0).counters().published - flood.stored() < 150 && !flood.cluster.paused.is_empty()
+        });
+        assert_eq!(has_small_window, gives_way, "{time_per_message:?}");
     }
 }
 

@@ -35,10 +35,35 @@ pub(super) struct Observation {
     waits: u32,
 }
 
+/// Times one delivery of a consumer at a time, until it is settled. Ticks alone cannot tell a slow consumer from a fast
+/// one while both nearly always wait.
+#[derive(Debug, Default)]
+pub(super) struct SettleTimer {
+    timed: Option<(u64, Instant)>,
+    was_prompt: bool,
+}
+
+impl Consumer {
+    /// Of deliveries that leave together, the last one is timed.
+    pub(super) fn time_last_delivery(&mut self, now: Instant) {
+        if self.settle_timer.timed.is_none_or(|(_, since)| since == now) {
+            self.settle_timer.timed = Some((self.last, now));
+        }
+    }
+
+    pub(super) fn time_settlement(&mut self, last: u64, now: Instant) {
+        if let Some((_, since)) = self.settle_timer.timed.take_if(|(number, _)| *number <= last) {
+            self.settle_timer.was_prompt =
+                self.prefetch.is_some_and(|prefetch| now.since(since) <= FAST * u32::from(prefetch.get()));
+        }
+    }
+}
+
 /// Sums over this member's consumers of a group.
 #[derive(Default)]
 struct Totals {
     consumers: u32,
+    prompt_consumers: u32,
     prefetch: u64,
     delivered: u64,
 }
@@ -47,7 +72,7 @@ impl Observation {
     fn shows_fast_consumers_waiting(&self, totals: &Totals, now: Instant) -> bool {
         let busy = now.since(self.since) * totals.consumers * (self.samples - self.waits) / self.samples;
         let delivered = u32::try_from(totals.delivered.saturating_sub(self.delivered_before)).unwrap_or(u32::MAX);
-        self.waits >= MIN_WAITS && busy < FAST * delivered
+        self.waits >= MIN_WAITS && busy < FAST * delivered && 2 * totals.prompt_consumers > totals.consumers
     }
 }
 
@@ -85,9 +110,9 @@ impl Consumers {
         let mut totals = Totals::default();
         for id in self.in_group.get(&group).filter(|all| all.len() <= MAX_CONSUMERS)? {
             let (conn, channel) = place_of(id);
-            let consumer: &Consumer =
-                connections.connected.get(&conn)?.channels.get(&channel)?.consumers.get(&id.number)?;
+            let consumer = connections.connected.get(&conn)?.channels.get(&channel)?.consumers.get(&id.number)?;
             totals.consumers += 1;
+            totals.prompt_consumers += u32::from(consumer.settle_timer.was_prompt);
             totals.prefetch += u64::from(consumer.prefetch?.get());
             totals.delivered += consumer.last;
         }

@@ -53,6 +53,11 @@ impl ConsumerContext<'_> {
         let channel = settle.channel;
         if let Some(client) = self.connections.connected.get_mut(&conn) {
             client.count_settled(&settle);
+            if let Some(consumer) =
+                client.channels.get_mut(&channel).and_then(|it| it.consumers.get_mut(&settle.consumer))
+            {
+                consumer.time_settlement(settle.last, cx.now);
+            }
         }
         self.settle_in_group(conn, settle, cluster, cx);
         self.connections.record_settled(conn, &settle);

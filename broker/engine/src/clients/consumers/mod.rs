@@ -95,6 +95,7 @@ pub(crate) struct Consumer {
     pub(crate) no_ack: bool,
     /// `None` if acknowledgements do not limit its deliveries.
     prefetch: Option<NonZeroU16>,
+    settle_timer: ack_waits::SettleTimer,
     /// When missed deliveries were last requested.
     asked: Option<Instant>,
     /// The running mean of the deliveries' sizes.
@@ -129,6 +130,7 @@ impl Consumer {
             grant: None,
             no_ack,
             prefetch: None,
+            settle_timer: ack_waits::SettleTimer::default(),
             asked: None,
             mean_bytes: 0,
             is_subscribed: false,
@@ -318,6 +320,7 @@ impl Consumers {
     ) {
         let Some(consumer) = connections.consumer_mut(&delivery.consumer, cluster) else { return };
         consumer.last = delivery.number;
+        consumer.time_last_delivery(cx.now);
         consumer.grant.iter_mut().for_each(|grant| grant.used += 1);
         let is_draining = consumer.is_draining();
         consumer.mean_bytes = (consumer.mean_bytes * 7 + u64::from(delivery.size)) / 8;
