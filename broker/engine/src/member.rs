@@ -291,6 +291,7 @@ impl Member {
             any |= self.cluster.release_visible(&mut self.cx);
             any |= self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
             any |= self.leaders.attach_proven(&mut self.cluster, &mut self.cx);
+            any |= self.leaders.send_counts(&mut self.cluster, &mut self.cx);
             any |= self.leaders.release_copied(&mut self.cluster, &mut self.cx);
             self.cluster.report_applied(&mut self.cx);
             any |= self.leaders.send_stream_ends(&mut self.cluster, &mut self.cx);
@@ -314,6 +315,7 @@ impl Member {
             );
             any |= self.cluster.send_metadata_requests(&mut self.cx);
             any |= self.take_to_self();
+            any |= self.leaders.run_searches(&mut self.cluster, &mut self.cx);
             if self.leaders.run_transient(&mut self.cluster, &mut self.cx) {
                 any = true;
                 self.shovels.group_applied(self.cluster.local.transient_group());
@@ -328,6 +330,7 @@ impl Member {
         self.leaders.announce(&mut self.cluster, &mut self.cx);
         self.cluster.network.peers.flush(&mut self.cx.outputs);
         self.leaders.end_round();
+        self.cluster.read_budget.end_round();
         self.cluster.network.backlog.end_round();
         self.cluster.network.compressor.end_round();
         self.clients.logins.admission.end_round(&self.clients.connections, &self.cx);
@@ -372,6 +375,13 @@ impl Member {
             self.shovels.tick_backpressure(&self.cx);
             self.tick_service();
             self.clients.commands.tick_sequences(&mut self.cluster, &mut self.cx);
+            self.clients.tick_counts(&mut self.cluster, &mut self.cx);
+            self.clients.consumers.tick_ack_waits(
+                &self.clients.connections,
+                &mut self.clients.commands,
+                &mut self.cluster,
+                &mut self.cx,
+            );
             self.clients.commands.tick_congestion(&mut self.clients.connections, &self.cx);
             self.clients.commands.drop_orphaned_commands(&self.clients.connections, &self.cx);
             self.leaders.tick_copies(&mut self.cluster, &mut self.cx);
@@ -380,6 +390,7 @@ impl Member {
             self.leaders.tick_dead_letters(&self.cx);
             self.publisher().tick_closing_sessions();
             self.leaders.tick_deadlines(&mut self.cluster, &mut self.cx);
+            self.leaders.tick_searches(&self.cluster, &mut self.cx);
             self.leaders.tick_repacking(&self.cluster, &mut self.cx);
             self.leaders.tick_packing(&mut self.cluster, &mut self.cx);
             clean(&mut self.leaders, &mut self.cluster, &mut self.cx);
@@ -406,6 +417,7 @@ impl Member {
                 &mut self.cx,
             );
             self.clients.logins.tick_expiry(&mut self.clients.connections, &self.cluster, &mut self.cx);
+            self.clients.jms_client_ids.tick(&mut self.clients.connections, &mut self.cluster, &self.cx);
             self.clients.mqtt.tick(
                 &mut self.clients.connections,
                 &mut self.clients.commands,

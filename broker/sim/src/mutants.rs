@@ -126,6 +126,14 @@ mutations! {
     LeaseOverstayed,
     /// A change of the metadata is answered before all members with a lease have applied that change.
     AnsweredTooEarly,
+    /// A repeated declaration is answered although a member with a lease lacks its object.
+    RedeclaredTooEarly,
+    /// A declare does not restart the time of `x-expires`.
+    RedeclareNotRenewing,
+    /// The counts of a declare leave out the connection's publishes that are under way.
+    RedeclareOvertakesPublishes,
+    /// A synchronous reply does not wait until the channel's acknowledgements are stored.
+    ReplyOvertakesAcks,
     /// A second process with a member's identity is taken for a restart while the member is still heard.
     SecondProcessBelieved,
     /// A process is believed although its disk lacks what the member has written.
@@ -156,6 +164,12 @@ mutations! {
     PacketIdsRecovered,
     /// A STOMP client gets its receipt before a queue has stored the message.
     ReceiptTooEarly,
+    /// A send that an OpenWire client replays after a failover is stored again.
+    ReplayedSendStored,
+    /// A queue takes an OpenWire producer's next send for a replay.
+    NextSendTakenForReplay,
+    /// An OpenWire acknowledgement also removes the messages that are only prefetched.
+    AckTakesPrefetched,
     /// A drain ends before its deliveries have reached the client.
     DrainedTooEarly,
     /// Messages that a JMS client releases after its detach count towards the delivery limit.
@@ -172,6 +186,18 @@ mutations! {
     GroupOvertaken,
     /// Two consumers have unacknowledged messages of one message group.
     GroupShared,
+    /// A consumer with a selector misses a message that returns to a part of the queue that was searched.
+    ReturnNotRescanned,
+    /// The search for selected messages has one position for all priorities.
+    PriorityNotRescanned,
+    /// The waiting messages of a JMS group go to nobody after its consumer has ended.
+    FreedGroupNotRescanned,
+    /// A JMS group does not stay with its consumer.
+    JmsGroupSplit,
+    /// A new leader does not search for selected messages until the queue changes.
+    SearchNotTakenOver,
+    /// The drain of a consumer with a selector ends before the queue was searched.
+    DrainedBeforeSearch,
     /// A returned message is delivered again at once, although its queue delays returned messages.
     RetriedAtOnce,
     /// A queue with deduplication stores duplicates.
@@ -418,17 +444,21 @@ impl Mutation {
             | Self::TombstoneIgnored
             | Self::MarksShifted
             | Self::AssignedBeforeRevoked => Profile::Kafka,
-            Self::ResendNotDeduplicated => Profile::Mixed,
+            Self::ResendNotDeduplicated | Self::ReplyOvertakesAcks => Profile::Mixed,
             Self::RepairedWithHoles => Profile::Rot,
             Self::ReceiptTooEarly | Self::PacketIdsForgotten => Profile::Dialects,
             Self::ExchangeStoredTwice | Self::ExchangesConfused | Self::PacketIdsRecovered => Profile::Dialects,
-            Self::DrainedTooEarly | Self::LateReleaseCounted => Profile::Amqp1,
+            Self::DrainedTooEarly | Self::DrainedBeforeSearch | Self::LateReleaseCounted => Profile::Amqp1,
+            Self::ReplayedSendStored | Self::NextSendTakenForReplay | Self::AckTakesPrefetched => Profile::OpenWire,
             Self::DeadLetterTwice => Profile::Fault(32),
             Self::OwnClockTrusted => Profile::Fault(24),
             Self::LeaseNotRenewed => Profile::Fault(3),
             Self::EffectsWithoutLease => Profile::Fault(8),
             Self::LeaseOverstayed
             | Self::AnsweredTooEarly
+            | Self::RedeclaredTooEarly
+            | Self::RedeclareNotRenewing
+            | Self::RedeclareOvertakesPublishes
             | Self::CreditForgotten
             | Self::StoredInOne
             | Self::ConfirmedByNumber
@@ -443,6 +473,11 @@ impl Mutation {
             | Self::SecondActive
             | Self::GroupOvertaken
             | Self::GroupShared
+            | Self::ReturnNotRescanned
+            | Self::PriorityNotRescanned
+            | Self::FreedGroupNotRescanned
+            | Self::JmsGroupSplit
+            | Self::SearchNotTakenOver
             | Self::RetriedAtOnce
             | Self::DuplicateStored
             | Self::DelayIgnored

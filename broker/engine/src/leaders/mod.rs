@@ -16,6 +16,7 @@
 //! | `send_confirms_and_deliveries`, `attach_message_contents` | send the effects of entries to the gateways, with their messages |
 //! | `delivery_by_reference` | leaves out the messages that a gateway has in its own replica |
 //! | `min_in_sync_replicas` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
+//! | `assignments` | searches queues for the messages that consumers select |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `expiry_timers` | entries that let messages and queues expire while nothing else happens |
 //! | `stream_entry_merging` | the rules of streams; packs their chunks |
@@ -28,11 +29,13 @@
 //! | `head_timestamps` | the timestamps of the first messages of queues |
 //! | `disk_reads`, `message_peek` | read messages from the disk; show waiting messages to people |
 //! | `read_mqtt_retained` | pages of MQTT's retained messages |
+//! | `queue_counts` | the counts for a `queue.declare`, without an entry |
 //! | `stream_end_offsets` | tells the gateways of readers where a stream ends |
 //! | `peer_delivery_budget` | limits how many bytes of messages a round sends |
 //! | `transient_queues`, `transient_exchange_cleanup` | queues without Raft; exchanges that end when all members are down |
 
 mod announce_and_resend;
+mod assignments;
 pub(crate) mod attach_message_contents;
 mod chosen_offset_gap;
 mod cross_queue_batching;
@@ -50,6 +53,7 @@ pub(crate) mod min_in_sync_replicas;
 pub(crate) mod oldest_message_age;
 mod peer_delivery_budget;
 mod proposal_linger;
+mod queue_counts;
 mod queue_reconciler;
 mod raft_proposals;
 mod read_mqtt_retained;
@@ -87,11 +91,13 @@ pub(crate) struct Leaders {
     linger: ProposalLinger,
     unproven: Vec<announce_and_resend::UnprovenAttach>,
     ended_boots: dead_member_cleanup::EndedBoots,
+    pub(crate) count_queries: queue_counts::CountQueries,
     copies: InSyncTracker,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,
     fallback_clocks: FallbackClocks,
     reads: Reads,
+    searches: assignments::Searches,
     arrivals: ArrivalTimes,
     heads: HeadTimestamps,
     history: StatsHistory,

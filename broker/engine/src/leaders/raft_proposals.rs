@@ -43,6 +43,8 @@ pub(crate) struct LedRaftGroup {
     applied_at: Instant,
     /// The index of the last proposed entry, until it is applied.
     in_flight: Option<u64>,
+    /// The same for the last one with [`CommandKinds::changes_queues`]; `u64::MAX` while it has no index yet.
+    change_in_flight: Option<u64>,
     /// One entry at a time is a sample of the commit latency.
     timed: Option<TimedEntry>,
     /// Payloads that the replica host could not accept yet.
@@ -124,6 +126,13 @@ impl Leaderships {
     /// Whether the group has commands that it has not applied yet.
     pub(super) fn is_proposing(&self, group: RaftGroupId) -> bool {
         self.led.get(&group).is_some_and(|leading| leading.entry.is_some() || leading.in_flight.is_some())
+    }
+
+    /// Whether those commands may delete a queue, or change its consumers or settings.
+    pub(super) fn is_changing_queues(&self, group: RaftGroupId) -> bool {
+        self.led.get(&group).is_some_and(|leading| {
+            leading.change_in_flight.is_some() || leading.entry.as_ref().is_some_and(|it| it.kinds().changes_queues)
+        })
     }
 
     pub(super) fn take_updates(&mut self) -> Vec<RaftGroupId> {
@@ -256,9 +265,9 @@ impl Leaders {
         })
     }
 
-    /// When the entries that wait must be proposed.
+    /// When the entries that wait must be proposed, or searches go on.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.linger.until()
+        self.linger.until().into_iter().chain(self.searches.next_deadline()).min()
     }
 
     fn propose_entry(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
@@ -273,6 +282,9 @@ impl Leaders {
                 entry.push(Batch { origin: None, commands: vec![clock] });
             }
             (leading.last, leading.flowing_at) = (entry.kinds(), None);
+            if leading.last.changes_queues {
+                leading.change_in_flight = Some(u64::MAX);
+            }
             let last_fallback_time =
                 self.fallback_clocks.end(group, stamp, cx).map(|last| (PendingEntry::default(), last));
             for (entry, stamp) in last_fallback_time.into_iter().chain([(entry, stamp)]) {
@@ -309,6 +321,7 @@ impl Leaders {
                 }
             }
         }
+        leading.change_in_flight = leading.change_in_flight.min(leading.in_flight);
         invariant!(leading.refused_bytes == 0, "only waiting payloads count as refused bytes");
     }
 
@@ -336,6 +349,7 @@ impl Leaders {
         cluster.leaders.stop_leading(group);
         self.leaderships.no_longer(group);
         self.deadlines.forget(group);
+        self.searches.forget(group);
         self.repacking.forget(group);
         self.packing.forget(group);
         self.fallback_clocks.forget(group);
@@ -506,6 +520,7 @@ impl Leaders {
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
             leading.applied_at = cx.now;
             leading.in_flight.take_if(|proposed| *proposed <= index);
+            leading.change_in_flight.take_if(|proposed| *proposed <= index);
             if let Some(timed) = leading.timed.take_if(|timed| timed.index <= index) {
                 cx.commit_latency.observe(cx.now.since(timed.proposed_at), cx.now);
             }
@@ -531,6 +546,7 @@ impl Leaders {
         self.copies.stop_leading(group);
         cluster.effect_barrier.forget(group);
         self.reads.forget(group);
+        self.searches.forget(group);
         self.follower_packs.forget(group);
         self.repacking.forget(group);
         self.packing.forget(group);
@@ -586,6 +602,7 @@ impl Leaders {
     pub(crate) fn take_over_work(&mut self, group: RaftGroupId, cluster: &Cluster) {
         self.watch_deadline(group, cluster);
         self.take_over_packing(group, cluster);
+        self.take_over_searches(group, cluster);
         if self.queue_machine(group, cluster).is_some_and(|machine| machine.dead_letter_count() > 0) {
             self.dead_letters.schedule_check(group);
         }

@@ -4,6 +4,9 @@
 
 use holdfast_amqp_codec::ShortStr;
 use holdfast_session::Refusal;
+use holdfast_session::adapter::Session;
+use holdfast_session::adapter::temporary_queues::TEMPORARY_PREFIX;
+use holdfast_session::jms::{self, Destinations};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode_str, percent_encode};
 
 use crate::error::invalid;
@@ -43,11 +46,20 @@ pub(crate) fn of_queue(name: &ShortStr) -> String {
     format!("/queues/{}", encoded(name.as_bytes()))
 }
 
+/// What a plain name means by ActiveMQ's conventions. `None` if they do not apply.
+pub(crate) fn jms_destinations(text: &str, is_topic: bool, session: &Session) -> Result<Option<Destinations>, Refusal> {
+    let (kind, names) = match text.strip_prefix("topic://") {
+        Some(names) => (jms::Kind::Topic, names),
+        None => (if is_topic { jms::Kind::Topic } else { jms::Kind::Queue }, text),
+    };
+    (session.config().follows_activemq && !text.starts_with('/')).then(|| Destinations::parse(names, kind)).transpose()
+}
+
 impl Address {
     /// Whether it ends with the client that waits for replies there.
     pub fn is_temporary_queue(&self) -> bool {
         let Self::Queue { name, is_created: false } = self else { return false };
-        ["amq.gen-", "amq.rabbitmq.reply-to."].iter().any(|start| name.as_str().starts_with(start))
+        ["amq.gen-", "amq.rabbitmq.reply-to.", TEMPORARY_PREFIX].iter().any(|start| name.as_str().starts_with(start))
     }
 
     /// `is_topic` says what a plain name means.

@@ -4,14 +4,16 @@
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
 use holdfast_session::adapter::Session;
 use holdfast_session::adapter::amqp1_links::{Browse, LinkCall, ListedBinding, QueueAttributes};
+use holdfast_session::jms::{self, ConsumerOptions, Destinations, JmsCall};
 use holdfast_session::{Refusal, Reply};
 
-use crate::address::{Address, MANAGEMENT, encoded, of_queue, short};
+use crate::address::{Address, MANAGEMENT, encoded, jms_destinations, of_queue, short};
 use crate::codec::{Kind, OutValue, Value};
 use crate::error::{invalid, no_queue, required, unsupported};
 use crate::link_lifecycle::{Attach, OwnedQueue, declare_temporary, delete_queue, is_topic};
 use crate::message_conversion::field_of;
 use crate::outbound_links::Feed;
+use crate::source_filters::{FilterKind, Filters};
 
 /// A source while its link is being attached.
 #[derive(Debug)]
@@ -25,7 +27,10 @@ pub(crate) enum Source {
 /// What the client wants to consume from.
 #[derive(Debug)]
 pub(crate) enum RequestedSource {
-    Queue(ShortStr),
+    /// It has options if ActiveMQ's conventions apply.
+    Queue(ShortStr, Option<ConsumerOptions>),
+    /// Topics or a composite destination, by these conventions.
+    Jms(Box<jms::Consumer>),
     /// A queue for this link alone: a dynamic node, or with a binding a plain subscription to a topic.
     Temporary(Option<ListedBinding>),
     Subscription(Subscription),
@@ -41,6 +46,14 @@ pub(crate) struct Subscription {
     /// Otherwise its queue is deleted with its last consumer.
     is_durable: bool,
     /// Otherwise its consumer is exclusive.
+    is_shared: bool,
+}
+
+/// What a source says of a named subscription.
+#[derive(Clone, Copy)]
+struct Sharing<'a> {
+    container: &'a str,
+    is_durable: bool,
     is_shared: bool,
 }
 
@@ -64,29 +77,6 @@ fn subscription_queue(link: &str, container: &str, is_durable: bool) -> Result<S
     short(&format!("jms-{}:{client}:{name}", if is_durable { "durable" } else { "shared" }))
 }
 
-/// The arguments of a stream's consumer. Any other filter is refused, since the client would get unwanted messages.
-fn stream_arguments(filters: Value) -> Result<Vec<(&'static str, FieldValue)>, Refusal> {
-    let argument = |(key, filter): (Value, Value)| {
-        // The descriptor says what a filter is, and the key is only a label (§3.5.8). It counts if there is no symbol.
-        let name = filter.descriptor().text().or(key.text()).unwrap_or_default();
-        let argument = match name {
-            "rabbitmq:stream-offset-spec" => "x-stream-offset",
-            "rabbitmq:stream-filter" => "x-stream-filter",
-            "rabbitmq:stream-match-unfiltered" => "x-stream-match-unfiltered",
-            _ if name.contains("selector") => return Err(unsupported("selectors", "use separate queues or topics")),
-            _ if name.contains("no-local") => return Err(unsupported("noLocal subscriptions", "filter in the client")),
-            _ => {
-                return Err(unsupported(
-                    &format!("filters such as {name:?}"),
-                    "streams have offsets and filter values",
-                ));
-            }
-        };
-        Ok((argument, required(name, field_of(filter))?))
-    };
-    filters.entries().filter(|(_, filter)| filter.raw.len() > 1 || !filter.is_null()).map(argument).collect()
-}
-
 /// ActiveMQ writes `>` for the remaining words of a topic.
 fn pattern_of(key: ShortStr) -> ShortStr {
     let start = key.as_str().strip_suffix('>').filter(|start| start.is_empty() || start.ends_with('.'));
@@ -97,8 +87,9 @@ impl Source {
     /// Makes no call if it fails.
     pub fn prepare(attach: Attach, container: &str, channel: u16, session: &mut Session) -> Result<Self, Refusal> {
         let [address, durable, expiry, _, dynamic, _, _, filters, _, _, capabilities] = attach.source.fields();
-        // Unsupported filters are refused before anything is declared.
-        stream_arguments(filters)?;
+        // Wrong filters are refused before anything is declared.
+        let filters = Filters::read(filters)?;
+        filters.parsed_selector()?;
         let (is_durable, is_shared) = (durable.uint() > Some(0) && expiry.has("never"), capabilities.has("shared"));
         let wanted = match address.text() {
             _ if attach.source.is_null() => RequestedSource::Known(subscription_queue(attach.name, container, true)?),
@@ -107,16 +98,21 @@ impl Source {
                 let feed = Feed::Responses { pair: ShortStr::truncated(attach.name) };
                 return Ok(Self::Ready(Ready { feed, address: String::new() }));
             }
+            Some(text) if let Some(named) = jms_destinations(text, is_topic(capabilities), session)? => {
+                let subscription = (is_durable || is_shared).then_some(Sharing { container, is_durable, is_shared });
+                RequestedSource::by_conventions(named, attach, subscription, channel, session)?
+            }
             text => match Address::parse(required("address", text)?, is_topic(capabilities))? {
                 Address::Queue { name, is_created } => {
                     if is_created {
                         session.call(channel, LinkCall::EnsureQueue(name.clone()));
                     }
-                    RequestedSource::Queue(name)
+                    RequestedSource::Queue(name, None)
                 }
                 Address::Exchange { name, key } => {
                     let key = key.ok_or_else(|| invalid("a source needs a binding key: /exchange/NAME/KEY"))?;
-                    let topic = ListedBinding { source: name, key: pattern_of(key), arguments: FieldTable::default() };
+                    let arguments = filters.binding_arguments((is_durable || is_shared).then_some(container));
+                    let topic = ListedBinding { source: name, key: pattern_of(key), arguments };
                     if is_durable || is_shared {
                         let queue = subscription_queue(attach.name, container, is_durable)?;
                         RequestedSource::Subscription(Subscription { queue, topic, is_durable, is_shared })
@@ -128,7 +124,8 @@ impl Source {
         };
         match &wanted {
             RequestedSource::Temporary(_) => declare_temporary(channel, session),
-            RequestedSource::Queue(queue) => session.call(channel, LinkCall::Describe(queue.clone())),
+            RequestedSource::Jms(_) => {}
+            RequestedSource::Queue(queue, _) => session.call(channel, LinkCall::Describe(queue.clone())),
             RequestedSource::Subscription(Subscription { queue, .. }) | RequestedSource::Known(queue) => {
                 session.call(channel, LinkCall::Describe(queue.clone()));
                 session.call(channel, LinkCall::Bindings { destination: queue.clone(), is_queue: true });
@@ -146,7 +143,7 @@ fn bind(queue: &ShortStr, topic: &ListedBinding, channel: u16, session: &mut Ses
 impl Subscription {
     /// Makes sure of its queue and its binding. `facts` and `bound` are what exists under its name.
     fn establish(&self, facts: Option<&QueueAttributes>, bound: &[ListedBinding], channel: u16, session: &mut Session) {
-        // In JMS, another topic under the same name makes a new subscription.
+        // In JMS, another topic or filter under the same name makes a new subscription.
         let is_replaced = !bound.is_empty() && !bound.contains(&self.topic);
         if is_replaced {
             delete_queue(channel, self.queue.clone(), true, session);
@@ -164,11 +161,52 @@ impl Subscription {
             };
             session.send(channel, declare);
         }
+        if self.is_durable && session.config().follows_activemq {
+            JmsCall::UseDefaultDlq(self.queue.clone()).send(channel, session);
+        }
         bind(&self.queue, &self.topic, channel, session);
     }
 }
 
 impl RequestedSource {
+    fn by_conventions(
+        named: Destinations,
+        attach: Attach,
+        subscription: Option<Sharing>,
+        channel: u16,
+        session: &mut Session,
+    ) -> Result<Self, Refusal> {
+        let [.., mode, filters] = attach.source.fields::<8>();
+        let filters = Filters::read(filters)?;
+        let has_queues = named.of_kind(jms::Kind::Queue).next().is_some();
+        let queue_of = |it: Sharing| subscription_queue(attach.name, it.container, it.is_durable);
+        match (&named.all[..], subscription) {
+            ([queue], _) if has_queues => {
+                queue.prepare(channel, session);
+                Ok(Self::Queue(queue.name.clone(), Some(named.options)))
+            }
+            ([topic], Some(shared @ Sharing { container, is_durable, is_shared: true })) => {
+                let arguments = filters.binding_arguments(Some(container));
+                let topic = ListedBinding { source: topic.exchange(), key: pattern_of(topic.name.clone()), arguments };
+                Ok(Self::Subscription(Subscription { queue: queue_of(shared)?, topic, is_durable, is_shared: true }))
+            }
+            _ if (has_queues && mode.has("copy")) || subscription.is_some_and(|it| it.is_shared) => {
+                Err(unsupported("browsers and shared subscriptions of composite destinations", "use one for each part"))
+            }
+            _ => {
+                let publisher = subscription.map_or(FieldValue::Bool(true), |it| FieldValue::text(it.container));
+                Ok(Self::Jms(Box::new(jms::Consumer {
+                    destinations: named,
+                    durable: subscription.map(queue_of).transpose()?,
+                    selector: filters.selector.map(str::to_owned),
+                    no_local: filters.no_local.then_some(publisher),
+                    tag: consumer_tag(channel),
+                    no_ack: false,
+                })))
+            }
+        }
+    }
+
     /// `replies` are those to the calls of [`Source::prepare`].
     /// It sets `owned` as soon as the link has a queue of its own, so that a later failure can delete that.
     pub fn consume(
@@ -180,9 +218,15 @@ impl RequestedSource {
         session: &mut Session,
     ) -> Result<Ready, Refusal> {
         let [_, _, _, _, _, _, mode, filters] = attach.source.fields();
+        let filters = Filters::read(filters)?;
         let (mut feed, mut address) = (Feed::Queue, None);
         let queue = match (self, replies) {
-            (Self::Queue(queue), [.., Reply::Queue(Some(facts))]) => {
+            (Self::Jms(consumer), _) => {
+                consumer.start(channel, session)?;
+                *owned = consumer.durable.clone().map(OwnedQueue::Subscription);
+                return Ok(Ready { feed, address: String::new() });
+            }
+            (Self::Queue(queue, _), [.., Reply::Queue(Some(facts))]) => {
                 if facts.kind == "stream" {
                     feed = Feed::Stream;
                 } else if mode.has("copy") {
@@ -190,7 +234,11 @@ impl RequestedSource {
                     session
                         .call(channel, LinkCall::Browse(Browse { queue: queue.clone(), after: None, count: 0 }.into()));
                     return Ok(Ready {
-                        feed: Feed::Browser { queue: queue.clone(), after: None },
+                        feed: Feed::Browser {
+                            queue: queue.clone(),
+                            after: None,
+                            selector: filters.parsed_selector()?.map(Box::new),
+                        },
                         address: of_queue(queue),
                     });
                 }
@@ -213,15 +261,20 @@ impl RequestedSource {
                     .map(|it| format!("/exchanges/{}/{}", encoded(it.source.as_bytes()), encoded(it.key.as_bytes())));
                 queue
             }
-            (Self::Queue(queue) | Self::Known(queue), _) => return Err(no_queue(queue, session.vhost())),
+            (Self::Queue(queue, _) | Self::Known(queue), _) => return Err(no_queue(queue, session.vhost())),
             _ => return Err(Refusal::new(ReplyCode::InternalError, "the replies do not fit the source")),
         };
-        let mut arguments = Vec::new();
+        // The selector of a subscription is in its binding.
+        let reads_queue = matches!(self, Self::Queue(..) | Self::Temporary(None));
+        let mut arguments = Vec::from_iter(filters.selector_argument().filter(|_| reads_queue));
         if feed == Feed::Stream {
-            arguments = stream_arguments(filters)?;
+            arguments.extend(filters.stream_arguments);
             // A stream's consumer must have a prefetch. The link's credit is the real limit.
             session.set_prefetch(channel, u16::MAX);
         } else {
+            if let Self::Queue(_, Some(options)) = self {
+                arguments.extend(options.arguments().into_iter().filter_map(|(name, value)| Some((name, value?))));
+            }
             let property = |name| field_of(attach.properties.get(name)).filter(|it| *it != FieldValue::Void);
             arguments.extend(property("rabbitmq:priority").map(|priority| ("x-priority", priority)));
             let timeout = property("rabbitmq:consumer-timeout").filter(|_| session.config().reads_link_timeouts);
@@ -244,7 +297,11 @@ impl RequestedSource {
 /// The client's source, with the address of a dynamic node, and without filters that are not applied.
 pub(crate) fn in_place(attach: Attach, ready: &Ready) -> Vec<u8> {
     let given: [Value; 11] = attach.source.fields();
-    let [named, _, _, _, dynamic, ..] = given;
+    let [named, _, _, _, dynamic, _, _, wanted, ..] = given;
+    let of_jms = wanted
+        .entries()
+        .filter(|(key, it)| matches!(FilterKind::of(*key, *it), Ok(FilterKind::Selector | FilterKind::NoLocal)));
+    let of_jms: Vec<OutValue> = of_jms.flat_map(|(key, filter)| [key.raw, filter.raw].map(OutValue::Raw)).collect();
     let mut fields = given.map(|it| OutValue::Raw(it.raw));
     let [address, _, _, _, _, node_properties, _, filters, ..] = &mut fields;
     *node_properties = OutValue::Null;
@@ -252,7 +309,7 @@ pub(crate) fn in_place(attach: Attach, ready: &Ready) -> Vec<u8> {
         *address = OutValue::Text(&ready.address);
     }
     if ready.feed != Feed::Stream {
-        *filters = OutValue::Null;
+        *filters = if of_jms.is_empty() { OutValue::Null } else { OutValue::Map(&of_jms) };
     }
     OutValue::Composite(Kind::Source, &fields).to_vec()
 }

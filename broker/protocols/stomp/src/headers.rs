@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
 use holdfast_machines::meta::ArgumentType;
+use holdfast_machines::selector::{CONVERT_STRINGS, SELECTOR_ARGUMENT, Selector};
 use holdfast_session::Refusal;
 
 use crate::destination::reply_destination;
@@ -32,15 +33,6 @@ const RESERVED: [&str; 20] = [
     "type",
     "user-id",
 ];
-/// With these, ActiveMQ and Artemis deliver a message later. Ignoring them would deliver it too early.
-const SCHEDULING: [&str; 6] = [
-    "AMQ_SCHEDULED_CRON",
-    "AMQ_SCHEDULED_DELAY",
-    "AMQ_SCHEDULED_PERIOD",
-    "AMQ_SCHEDULED_REPEAT",
-    "AMQ_SCHEDULED_TIME",
-    "_AMQ_SCHED_DELIVERY",
-];
 
 /// The value of a header as a short string of AMQP. `header` is only for the error.
 pub(crate) fn short(header: &str, value: &str) -> Result<ShortStr, Refusal> {
@@ -53,10 +45,6 @@ fn table<'a>(entries: impl IntoIterator<Item = (&'a str, FieldValue)>) -> Result
 
 /// The properties of a `SEND`. Headers that are not reserved become the message's headers, as strings.
 pub(crate) fn properties_of(frame: &Frame) -> Result<BasicProperties, Refusal> {
-    if let Some(name) = SCHEDULING.into_iter().find(|name| !matches!(frame.get(name), None | Some("" | "0"))) {
-        let advice = "send the header x-delay to an exchange of type x-delayed-message";
-        return Err(invalid(format!("the header {name} is not supported: {advice}")));
-    }
     let text = |name| frame.get(name).map(|value| short(name, value)).transpose();
     let own = frame.headers.iter().filter(|(name, _)| !RESERVED.contains(&name.as_str()));
     let headers = table(own.map(|(name, value)| (name.as_str(), FieldValue::text(value))))?;
@@ -131,6 +119,17 @@ pub(crate) fn consumer_arguments(frame: &Frame) -> Result<FieldTable, Refusal> {
         ("x-stream-match-unfiltered", frame.parsed("x-stream-match-unfiltered")?.map(FieldValue::Bool)),
     ];
     table(entries.into_iter().filter_map(|(name, value)| Some((name, value?))))
+}
+
+/// STOMP's headers are all strings. As in ActiveMQ, its selectors read them as numbers where they need those.
+pub(crate) fn selector_of(frame: &Frame) -> Result<Option<String>, Refusal> {
+    let Some(text) = frame.get("selector").filter(|text| !text.trim().is_empty()) else { return Ok(None) };
+    let text = [CONVERT_STRINGS, text.trim_start_matches(CONVERT_STRINGS)].concat();
+    Selector::parse(&text).map(|_| Some(text)).map_err(|error| invalid(error.to_string()))
+}
+
+pub(crate) fn with_selector(arguments: FieldTable, selector: Option<String>) -> FieldTable {
+    selector.and_then(|text| arguments.with(SELECTOR_ARGUMENT, FieldValue::text(&text)).ok()).unwrap_or(arguments)
 }
 
 /// The engine checks other values, such as `first`.

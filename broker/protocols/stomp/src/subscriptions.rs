@@ -9,7 +9,7 @@ use holdfast_session::adapter::{Message, Session};
 use crate::connection::{Continuation, FIRST_SUBSCRIPTION_CHANNEL, Stomp, session_name};
 use crate::destination::{Destination, TEMP_QUEUE, destination_of, subscription_queue};
 use crate::frame::{Frame, Version, invalid};
-use crate::headers::{consumer_arguments, headers_of, queue_arguments, short};
+use crate::headers::{consumer_arguments, headers_of, queue_arguments, selector_of, short, with_selector};
 use crate::send_and_transactions::declare;
 
 /// The header `ack` of `SUBSCRIBE`.
@@ -34,6 +34,8 @@ pub(crate) struct Subscription {
     mode: AckMode,
     /// Whether the queue exists only for this subscription.
     owns_queue: bool,
+    /// What a `NACK` does by default. To ActiveMQ, it means that the message is poison.
+    requeues: bool,
 }
 
 /// An `ACK` or `NACK`. The message's id has all three numbers, so nothing is kept here for each delivery.
@@ -49,9 +51,9 @@ pub(crate) struct Settlement {
 #[derive(Clone, Copy, Debug)]
 enum Verdict {
     Ack,
-    /// Without `requeue`, the message is dead-lettered or dropped.
+    /// Unless it is requeued, the message is dead-lettered or dropped.
     Nack {
-        requeue: bool,
+        requeue: Option<bool>,
     },
 }
 
@@ -65,9 +67,13 @@ fn id_of(frame: &Frame) -> Result<&str, Refusal> {
     frame.need("id").or_else(|missing| frame.get("destination").ok_or(missing))
 }
 
+fn consumer_tag(id: &str) -> ShortStr {
+    ShortStr::truncated(&format!("T_{id}"))
+}
+
 /// An empty name stands for the queue that the channel has just declared.
 fn consume(queue: ShortStr, id: &str, mode: AckMode, arguments: FieldTable) -> Method {
-    let (consumer_tag, no_ack) = (ShortStr::truncated(&format!("T_{id}")), mode == AckMode::Auto);
+    let (consumer_tag, no_ack) = (consumer_tag(id), mode == AckMode::Auto);
     Method::BasicConsume { queue, consumer_tag, no_local: false, no_ack, exclusive: false, no_wait: false, arguments }
 }
 
@@ -84,30 +90,38 @@ impl Stomp {
         let channel = session.free_channel(FIRST_SUBSCRIPTION_CHANNEL)?;
         self.last_subscription += 1;
         let (id, number) = (id.to_owned(), self.last_subscription);
-        self.subscriptions.insert(channel, Subscription { id, queue: ShortStr::EMPTY, number, mode, owns_queue });
+        self.subscriptions
+            .insert(channel, Subscription { id, queue: ShortStr::EMPTY, number, mode, owns_queue, requeues: true });
         self.awaited.push(channel);
         Ok(channel)
     }
 
     /// All calls are made at once. The channel carries them out in order, and drops the rest if one fails.
     pub(crate) fn subscribe(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
-        let (destination, id) = (Destination::parse(frame.need("destination")?)?, id_of(frame)?);
+        let (destination, id) = (Destination::of(frame, session)?, id_of(frame)?);
         if id.starts_with(TEMP_QUEUE) || self.subscriptions.values().any(|other| other.id == id) {
             return Err(invalid(format!("the subscription id {id:?} is in use or reserved")));
         }
-        // Ignoring a selector would deliver messages that the client has excluded.
-        if frame.get("selector").is_some_and(|selector| !selector.is_empty()) {
-            return Err(invalid("selectors are not supported: filter by routing key"));
-        }
+        let selector = selector_of(frame)?;
         let mode = match frame.get("ack") {
             None | Some("auto") => AckMode::Auto,
             Some("client") => AckMode::Cumulative,
             Some("client-individual") => AckMode::Individual,
             Some(other) => return Err(invalid(format!("ack is {other:?}: write auto, client or client-individual"))),
         };
-        let (prefetch, arguments) = (frame.parsed("prefetch-count")?, consumer_arguments(frame)?);
+        // The selector of a subscription to an exchange is in its binding.
+        let of_queue = selector.filter(|_| !matches!(destination, Destination::Exchange { .. }));
+        let (prefetch, arguments) =
+            (frame.parsed("prefetch-count")?, with_selector(consumer_arguments(frame)?, of_queue));
         let channel = self.add_subscription(id, mode, matches!(destination, Destination::Exchange { .. }), session)?;
         let queue = match destination {
+            Destination::Jms(named) => {
+                self.subscriptions.entry(channel).and_modify(|it| it.requeues = false);
+                session.set_prefetch(channel, frame.parsed("activemq.prefetchSize")?.or(prefetch).unwrap_or(0));
+                return self
+                    .jms_consumer(named, frame, consumer_tag(id), mode == AckMode::Auto, session)?
+                    .start(channel, session);
+            }
             Destination::ExistingQueue(queue) => queue,
             Destination::Queue(queue) => {
                 session.send(channel, declare(self.declaration(&queue, frame, session)?));
@@ -133,6 +147,13 @@ impl Stomp {
         session: &mut Session,
     ) -> Result<ShortStr, Refusal> {
         let (durable, named) = (is_durable(frame)?, frame.get("x-queue-name"));
+        let selector = selector_of(frame)?;
+        // Such a queue keeps its earlier bindings, so it would deliver what a changed selector excludes.
+        if selector.is_some() && (durable || named.is_some()) {
+            return Err(invalid(
+                "a selector is not supported with durable or x-queue-name: bind a queue with the argument x-holdfast-selector",
+            ));
+        }
         let name = match named {
             Some(name) => name.to_owned(),
             None if durable => subscription_queue(&routing_key, frame.need("id")?),
@@ -150,7 +171,7 @@ impl Stomp {
             arguments: queue_arguments(frame)?,
         };
         session.send(channel, declare);
-        let arguments = FieldTable::default();
+        let arguments = with_selector(FieldTable::default(), selector);
         session.send(
             channel,
             Method::QueueBind { queue: queue.clone(), exchange, routing_key, no_wait: false, arguments },
@@ -181,13 +202,15 @@ impl Stomp {
     pub(crate) fn unsubscribe(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
         let id = id_of(frame)?;
         let found = self.subscriptions.extract_if(.., |_, subscription| subscription.id == id).next();
+        self.continuation = self.durable_queue(frame, session)?.map(Continuation::DeleteQueue);
         // Spring's relay may end a subscription twice.
         let Some((channel, subscription)) = found else { return Ok(()) };
         session.close_channel(channel);
         self.awaited.push(channel);
         // As in RabbitMQ, the client deletes a durable subscription by repeating `durable` in `UNSUBSCRIBE`.
-        self.continuation =
-            (subscription.owns_queue && is_durable(frame)?).then_some(Continuation::DeleteQueue(subscription.queue));
+        if subscription.owns_queue && is_durable(frame)? {
+            self.continuation = Some(Continuation::DeleteQueue(subscription.queue));
+        }
         Ok(())
     }
 
@@ -212,7 +235,7 @@ impl Stomp {
     /// Takes an `ACK` or `NACK`. The id is `SESSION@@CHANNEL@@SUBSCRIPTION@@TAG`, as [`Stomp::deliver`] has written it.
     pub(crate) fn acknowledge(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
         let id = frame.need(if self.version == Version::V12 { "id" } else { "message-id" })?;
-        let requeue = frame.parsed("requeue")?.unwrap_or(true);
+        let requeue = frame.parsed("requeue")?;
         let verdict = if frame.command == "NACK" { Verdict::Nack { requeue } } else { Verdict::Ack };
         let parse = || {
             let mut parts = id.strip_prefix(&session_name(session))?.split("@@").skip(1);
@@ -235,11 +258,13 @@ impl Stomp {
     /// A receipt waits until the settlements are durable.
     pub(crate) fn settle(&mut self, settlements: &[Settlement], session: &mut Session) -> Result<(), Refusal> {
         for settlement in settlements {
-            let (delivery_tag, multiple) =
-                (settlement.tag, self.subscription_of(settlement)?.mode == AckMode::Cumulative);
+            let subscription = self.subscription_of(settlement)?;
+            let (delivery_tag, multiple) = (settlement.tag, subscription.mode == AckMode::Cumulative);
             let method = match settlement.verdict {
                 Verdict::Ack => Method::BasicAck { delivery_tag, multiple },
-                Verdict::Nack { requeue } => Method::BasicNack { delivery_tag, multiple, requeue },
+                Verdict::Nack { requeue } => {
+                    Method::BasicNack { delivery_tag, multiple, requeue: requeue.unwrap_or(subscription.requeues) }
+                }
             };
             session.send(settlement.channel, method);
         }

@@ -30,6 +30,14 @@ pub enum Mutant {
     LeaseOverstayed,
     /// A change of the metadata is confirmed before all members with a lease have applied it.
     AnsweredTooEarly,
+    /// A repeated declaration is answered although a member with a lease lacks its object.
+    RedeclaredTooEarly,
+    /// A declare does not restart the time of `x-expires`.
+    RedeclareNotRenewing,
+    /// The counts of a declare leave out the connection's publishes that are under way.
+    RedeclareOvertakesPublishes,
+    /// A synchronous reply does not wait until the channel's acknowledgements are stored.
+    ReplyOvertakesAcks,
     /// A second process with a member's identity is taken for a restart while the member is still heard.
     SecondProcessBelieved,
     /// A process is believed although its disk lacks what the member has written.
@@ -61,6 +69,12 @@ pub enum Mutant {
     PacketIdsRecovered,
     /// A STOMP client gets its receipt before a queue has stored the message.
     ReceiptTooEarly,
+    /// A send that an OpenWire client replays after a failover is stored again.
+    ReplayedSendStored,
+    /// A queue takes an OpenWire producer's next send for a replay.
+    NextSendTakenForReplay,
+    /// An OpenWire acknowledgement also removes the messages that are only prefetched.
+    AckTakesPrefetched,
     /// A drain ends before its deliveries have reached the client.
     DrainedTooEarly,
     /// Messages that an AMQP 1.0 client releases after its detach count as delivered.
@@ -77,6 +91,18 @@ pub enum Mutant {
     GroupOvertaken,
     /// A consumer gets messages of a group of which another one has unacknowledged messages.
     GroupShared,
+    /// A consumer with a selector misses a message that returns to a part of the queue that was searched.
+    ReturnNotRescanned,
+    /// The search for selected messages has one position for all priorities.
+    PriorityNotRescanned,
+    /// The waiting messages of a JMS group go to nobody after its consumer has ended.
+    FreedGroupNotRescanned,
+    /// A JMS group does not stay with its consumer.
+    JmsGroupSplit,
+    /// A new leader does not search for selected messages until the queue changes.
+    SearchNotTakenOver,
+    /// The drain of a consumer with a selector ends before the queue was searched.
+    DrainedBeforeSearch,
     /// A returned message is delivered again immediately, although the queue has a pause before that
     /// (`x-delayed-retry-min`).
     RetriedAtOnce,

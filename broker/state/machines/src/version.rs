@@ -150,6 +150,8 @@ impl MachineVersion {
     pub const AMQP_1: MachineVersion = MachineVersion(10);
     /// Queues may have message groups ([`crate::queue::Grouping`]).
     pub const MESSAGE_GROUPS: MachineVersion = MachineVersion(11);
+    /// Consumers may have [`crate::queue::ConsumerRules`], and bindings a selector or `noLocal`. Adds `x-jms-topic`.
+    pub const SELECTORS: MachineVersion = MachineVersion(13);
     /// Queues can be paused, and browsed by clients. They record the time of each delivery, and leaders list these.
     pub const MESSAGE_OPERATIONS: MachineVersion = MachineVersion(11);
     /// Members accept [`crate::in_place_restore_types::RestoreStep::Pause`].
@@ -176,10 +178,17 @@ impl MachineVersion {
     pub const PLACEMENT_BY_BYTES: MachineVersion = MachineVersion(12);
     /// Checkpoints and Raft messages describe how the last terms of a log began.
     pub const TERM_HISTORIES: MachineVersion = MachineVersion(11);
+    /// Gateways read a queue's counts from its leader, and tell each other whose acknowledgements wait behind a flood.
+    pub const COUNT_READS: MachineVersion = MachineVersion(13);
     /// A checkpoint may record that its replica has freed bodies for an incoming Raft snapshot.
     pub const FREED_BODIES: MachineVersion = MachineVersion(13);
+    /// Queues keep the marks of JMS producers through a recovery.
+    pub const OPENWIRE: MachineVersion = MachineVersion(13);
     /// Members report their files and threads, the memory of queues, and what transactions hold.
     pub const RESOURCE_REPORTS: MachineVersion = MachineVersion(13);
+    /// Adds the queues for JMS client ids and delivery delays, the argument `x-activemq-dlq`, and
+    /// [`crate::meta::MetaCommand::UseDefaultDlq`].
+    pub const JMS_CONVENTIONS: MachineVersion = MachineVersion(13);
     /// A restored or promoted cluster remembers the clusters that it continues.
     pub const ANCESTORS: MachineVersion = MachineVersion(11);
     /// A lost retained message that is appended replaces its topic's present one.

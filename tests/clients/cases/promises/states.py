@@ -8,11 +8,13 @@ from typing import Any, ClassVar
 
 from confluent_kafka import TopicPartition
 from proton import Message, ulong
+from proton.reactor import Selector
 
 from cases.promises.logins import MosquittoUser, Scram
 from cases.promises.protocols import Amqp, Amqp1, Kafka, Mqtt, Stomp
+from cases.promises.protocols.openwire import ReturningOpenWire
 from cases.promises.tenant import Tenant
-from harness import HOST, TIMEOUT
+from harness import HOST, TIMEOUT, openwire
 from harness.brokers import until
 from harness.dialects import properties
 
@@ -103,6 +105,48 @@ class Amqp1Groups(AmqpGroups):
             client.connection.create_sender("/queues/q").send(Message(body.encode(), inferred=True, durable=True, group_id=group))
 
 
+class Amqp1Selected(State):
+    """Messages with header fields that only AMQP 1.0 has."""
+
+    def fill(self) -> None:
+        with Amqp1(self.login) as client:
+            for subject in "abc":
+                client.anonymous.send(Message(subject, address="/queues/q", durable=True, subject=subject, creation_time=1.5))
+
+    def check(self) -> None:
+        with Amqp1(self.login) as client:
+            same(client.connection.create_receiver("/queues/q", options=Selector("JMSType = 'c' AND JMSTimestamp = 1500")).receive().body, "c")
+
+
+class AmqpBindingSelectors(State):
+    lacks: ClassVar = NO_MESSAGES
+
+    def fill(self) -> None:
+        with Amqp(self.login) as client:
+            client.channel.exchange_declare("jms", "x-jms-topic", durable=True)
+            client.channel.exchange_bind("jms", "amq.topic", "t", {"x-holdfast-selector": "n > 1"})
+            client.channel.queue_bind("q", "jms", "", {"rjms_erlang_selector": """{'<>',{'ident',<<"n">>},2}."""})
+
+    def check(self) -> None:
+        for number in 1, 2, 3:
+            self.tenant.cluster.publish(self.login.vhost, "t", [str(number)], "amq.topic", headers={"n": number})
+        same([it.body for it in self.tenant.cluster.take(self.login.vhost, "q", 1)], [b"3"])
+
+
+class AmqpJmsGroups(State):
+    """The queue has no declaration for them."""
+
+    def fill(self) -> None:
+        for body in "a1", "a2", "b1":
+            self.tenant.cluster.publish(self.login.vhost, "q", [body], headers={"JMSXGroupID": body[0]})
+
+    def check(self) -> None:
+        with Amqp(self.login) as first, Amqp(self.login) as second:
+            for client, expected in (first, b"a1"), (second, b"b1"):
+                client.channel.basic_qos(prefetch_count=1)
+                same(next(client.channel.consume("q", arguments={"x-holdfast-jms-groups": True}, inactivity_timeout=TIMEOUT))[2], expected)
+
+
 class AmqpDelayed(State):
     queue, ignores_limits = "amq.delayed.later", True
     lacks: ClassVar = dict.fromkeys(["Move", "Shovel"], "nobody may consume delayed messages")
@@ -114,6 +158,39 @@ class AmqpDelayed(State):
 
     def check(self) -> None:
         until("the delayed messages", lambda: self.tenant.get("queues", self.queue).get("messages") == 3, TIMEOUT)
+
+
+class JmsDelayed(State):
+    """One message is not due yet. The others are, and wait for a full queue."""
+
+    queue = "amq.delayed.amq.scheduled"
+    lacks: ClassVar = AmqpDelayed.lacks
+
+    def fill(self) -> None:
+        self.tenant.declare("full", {"x-max-length": 1, "x-overflow": "reject-publish"})
+        with Stomp(self.login) as client:
+            for body, delay in ("late", "3600000"), ("a", "1"), ("b", "1"), ("c", "1"):
+                client.do("send", "/amq/queue/full", body, headers={"AMQ_SCHEDULED_DELAY": delay})
+        until("the first message", lambda: self.tenant.ready("full"), TIMEOUT)
+
+    def check(self) -> None:
+        same([it.body for it in self.tenant.cluster.take(self.login.vhost, "full", 3)], [b"a", b"b", b"c"])
+        until("the delayed message", lambda: self.tenant.get("queues", self.queue).get("messages") == 1, TIMEOUT)
+
+
+class JmsDeadLetters(State):
+    """A queue's use of `ActiveMQ.DLQ`, which does not exist yet."""
+
+    def prepare(self) -> None:
+        self.tenant.declare("q", {"x-activemq-dlq": True})
+
+    def fill(self) -> None:
+        self.tenant.cluster.publish(self.login.vhost, "q", ["poison"])
+
+    def check(self) -> None:
+        with Amqp(self.login) as client:
+            client.channel.basic_reject(until("the message", lambda: client.channel.basic_get("q")[0], TIMEOUT).delivery_tag, requeue=False)
+        until("the dead letter", lambda: self.tenant.ready("ActiveMQ.DLQ") == 1, TIMEOUT)
 
 
 class AmqpInTransit(State):
@@ -401,6 +478,44 @@ class StompSubscription(State):
         same([(it.body, it.headers["desk"]) for it in frames], [("a", "a:1"), ("b", "a:1")])
 
 
+class OpenWireSubscription(State):
+    """Only OpenWire has a form for this message's kind and its reply address."""
+
+    queue = "jms-durable:returning:durable"
+    MESSAGE = openwire.Message(bytes(4), openwire.Code.MAP, openwire.Destination("ID:gone:1", openwire.Code.TEMPORARY_TOPIC))
+
+    def prepare(self) -> None:
+        with ReturningOpenWire(self.login) as client:
+            client.subscribe_durably()
+
+    def fill(self) -> None:
+        with ReturningOpenWire(self.login) as client:
+            client.connection.send(client.jms_topic, self.MESSAGE)
+
+    def check(self) -> None:
+        with ReturningOpenWire(self.login) as client:
+            client.subscribe_durably()
+            same(client.connection.receive(), self.MESSAGE)
+
+
+class OpenWireSends(State):
+    """The ids by which a queue recognises a replayed send."""
+
+    lacks: ClassVar = NO_MESSAGES | {"RestoreVhost": "no client fails over to a copy of its virtual host"}
+
+    def send(self, *sequences: int) -> None:
+        with ReturningOpenWire(self.login) as client:
+            for sequence in sequences:
+                client.connection.send(openwire.Destination("q"), sequence=sequence)
+
+    def fill(self) -> None:
+        self.send(1)
+
+    def check(self) -> None:
+        self.send(1, 2)
+        same(self.tenant.ready("q"), 2)
+
+
 class ShovelBacklog(State):
     """What a shovel from an exchange has collected while its destination is missing."""
 
@@ -501,8 +616,11 @@ class HttpProtection(State):
 
 ALL: tuple[type[State], ...] = (
     *(AmqpMessages, AmqpDelayed, AmqpInTransit, AmqpStreamOffset, Amqp1Messages),
+    *(JmsDelayed, JmsDeadLetters),
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction, KafkaAcls),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
+    *(OpenWireSubscription, OpenWireSends),
+    *(Amqp1Selected, AmqpBindingSelectors, AmqpJmsGroups),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),
     *(StompSubscription, ShovelBacklog, Passwords, HttpDefinitions, HttpProtection),
 )

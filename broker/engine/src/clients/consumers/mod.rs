@@ -5,6 +5,8 @@
 //! | file | holds |
 //! |---|---|
 //! | `consume_cancel_get`, `acknowledgements`, `cancellation` | the life of a consumer |
+//! | `consumer_rules` | selectors, JMS groups and exclusive consumers |
+//! | `ack_waits` | finds fast consumers that wait for their acknowledgements |
 //! | `unacked_count` | how much each channel holds |
 //! | `delivery_count_headers` | the counts that a redelivery shows |
 //! | `queue_browser` | pages of messages that stay in their queue |
@@ -14,9 +16,11 @@
 //! | `planted_bugs` | bugs for the simulator to find |
 
 pub(crate) mod ack_timeouts;
+mod ack_waits;
 mod acknowledgements;
 mod cancellation;
 mod consume_cancel_get;
+mod consumer_rules;
 mod delivery_count_headers;
 pub(super) mod link_credit;
 pub(crate) mod local_replica_reads;
@@ -27,6 +31,7 @@ pub(super) mod shared_prefetch;
 pub(super) mod unacked_count;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, ShortStr};
@@ -88,6 +93,9 @@ pub(crate) struct Consumer {
     /// Present if the client grants credit itself.
     pub(super) grant: Option<Box<CreditGrant>>,
     pub(crate) no_ack: bool,
+    /// `None` if acknowledgements do not limit its deliveries.
+    prefetch: Option<NonZeroU16>,
+    settle_timer: ack_waits::SettleTimer,
     /// When missed deliveries were last requested.
     asked: Option<Instant>,
     /// The running mean of the deliveries' sizes.
@@ -107,6 +115,8 @@ pub(crate) struct Consumer {
     pub(super) marking: Option<Box<ConsumerMarks>>,
     /// It is a link, which may replace routing keys, and these name the groups of its queue.
     notes_keys: bool,
+    /// It is exclusive or may own JMS groups, so some messages wait for it even while it has no credit.
+    reserves_messages: bool,
 }
 
 impl Consumer {
@@ -119,6 +129,8 @@ impl Consumer {
             credit_to,
             grant: None,
             no_ack,
+            prefetch: None,
+            settle_timer: ack_waits::SettleTimer::default(),
             asked: None,
             mean_bytes: 0,
             is_subscribed: false,
@@ -128,6 +140,7 @@ impl Consumer {
             arguments: None,
             marking: None,
             notes_keys: false,
+            reserves_messages: false,
         }
     }
 
@@ -194,6 +207,7 @@ pub(crate) struct Consumers {
     in_group: BTreeMap<RaftGroupId, BTreeSet<ConsumerId>>,
     /// Consumers that have missed deliveries.
     behind: BTreeSet<ConsumerId>,
+    ack_waits: ack_waits::AckWaits,
     /// Consumers that must acknowledge in time, by the earliest time at which they can be late.
     pub(super) timed: DeadlineQueue<ConsumerId>,
 }
@@ -306,6 +320,7 @@ impl Consumers {
     ) {
         let Some(consumer) = connections.consumer_mut(&delivery.consumer, cluster) else { return };
         consumer.last = delivery.number;
+        consumer.time_last_delivery(cx.now);
         consumer.grant.iter_mut().for_each(|grant| grant.used += 1);
         let is_draining = consumer.is_draining();
         consumer.mean_bytes = (consumer.mean_bytes * 7 + u64::from(delivery.size)) / 8;

@@ -13,7 +13,7 @@ use crate::amqp::reply_address::ReplyAddress;
 use crate::clients::Clients;
 use crate::clients::commands::min_in_sync_replicas::copies_that_count;
 use crate::clients::connections::ClientChannel;
-use crate::clients::consumers::{ConsumerAddress, IncomingDelivery};
+use crate::clients::consumers::{ConsumerAddress, IncomingDelivery, link_credit};
 use crate::cluster::Cluster;
 use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::GatewayEffect;
@@ -72,6 +72,9 @@ impl Clients {
                 for tracked in ended {
                     self.tracked_ended(tracked, cluster, cx);
                 }
+                if let Some(sequence) = self.commands.sequences.get(group) {
+                    self.commands.congestion.confirmed(group, sequence, &mut self.connections, now);
+                }
             }
             QueueEffect::SequenceGap { expected, .. } => {
                 let Some(sequence) = self.commands.sequences.get_mut(group) else { return };
@@ -110,12 +113,19 @@ impl Clients {
                 cluster,
                 cx,
             ),
+            QueueEffect::DrainEnded { consumer, ticket, last, is_final } => {
+                if link_credit::awaits_search(consumer, ticket, &mut self.connections, cluster) {
+                    let reply = QueueReply::Drained { last, is_final };
+                    link_credit::drain_answered(self.consumer_context(), consumer, &reply, cluster, cx);
+                }
+            }
             QueueEffect::StreamConsumerEpoch { consumer, epoch, stored, ends, .. } => {
                 self.streams.epoch_announced(consumer, epoch, stored, ends)
             }
             QueueEffect::QueueDeleted { .. }
             | QueueEffect::QueueUnknown { .. }
             | QueueEffect::DeadLetters { .. }
+            | QueueEffect::AssignmentDue { .. }
             | QueueEffect::PackDue { .. }
             | QueueEffect::Deadline { .. } => {}
         }

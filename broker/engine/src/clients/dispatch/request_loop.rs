@@ -30,6 +30,7 @@ impl Clients {
     pub(crate) fn client_closed(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         self.end_session(conn, cluster, cx);
         self.hang_ups.forget(conn);
+        self.temporary_queues.remove(conn, &self.connections);
         memory_accounting::release_charge(&mut self.connections, conn);
         let Connections { connected, raw: sessionless, audit, entered, sums, .. } = &mut self.connections;
         if let Some(endpoint) =
@@ -279,6 +280,9 @@ impl Clients {
     /// Ends an inner session, after it has handled the bytes that it has got.
     pub(crate) fn close_inner(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         self.pump(conn, cluster, cx);
+        while self.connections.connected.get_mut(&conn).is_some_and(|it| std::mem::take(&mut it.has_filled_window)) {
+            self.pump(conn, cluster, cx);
+        }
         self.client_closed(conn, cluster, cx);
     }
 }

@@ -30,11 +30,12 @@ use holdfast_machines::meta::InternalQueue;
 use holdfast_machines::queue::mqtt_state::Qos2Mark;
 use holdfast_machines::queue::{Provenance, QueueCommand};
 use holdfast_machines::time::Instant;
-use holdfast_machines::{Machine, MachineVersion, Publication, RouteError, planted_bug};
+use holdfast_machines::{Candidate, Machine, MachineVersion, Publication, RouteError, planted_bug};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::amqp::routing_headers::{CcRoutingKeys, OVERHEAD_BYTES, detached, property_of};
+use crate::clients::adapters::jms::scheduler;
 use crate::clients::adapters::mqtt::stored_mark;
 use crate::clients::commands::firehose::Event;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
@@ -123,6 +124,7 @@ impl Publishers {
             gate.and_then(|gate| self.route(gate, &publish, from.as_ref(), &mut targets, connections, cluster));
         match routed {
             Ok(properties) => {
+                let has_confirms = publish.confirm;
                 let routed = RoutedPublish { publish, properties, targets: &targets };
                 if let Some(mut outgoing) = self.accept_publish(conn, routed, connections, commands, cluster, cx) {
                     outgoing.from = from;
@@ -135,6 +137,7 @@ impl Publishers {
                             (copy.seq, copy.confirm) = (u64::MAX, false);
                         }
                         commands.send_publish(copy, target, targets.len() > 1, connections, cluster);
+                        commands.hold_if_window_is_full(target.group, conn, has_confirms, connections, cx.now);
                     }
                 }
             }
@@ -195,17 +198,20 @@ impl Publishers {
         // Each copy of a forwarded message must go to the same queue of a random exchange.
         let same_draw = from.map(|from| (from.message >> 64) as u64 ^ from.message as u64);
         let same_draw = same_draw.or(publish.mark.as_ref().map(|mark| mark.exchange.run ^ mark.exchange.number));
+        let is_from = |name: &str| client.has_no_local_name(name);
         let publication = Publication {
             vhost,
             exchange,
             routing_keys: &keys,
             headers: &table,
             property: &property,
+            candidate: Candidate { properties: Some(&publish.properties), is_from: Some(&is_from) },
             draw: same_draw.unwrap_or(conn.0 << 40 ^ u64::from(publish.channel.number) << 32 ^ publish.seq),
             by_broker: false,
         };
         let mut found = self.found.take();
         route(permit, &publication, meta, &mut found).map_err(|error| refusal_of(error, vhost, exchange))?;
+        scheduler::divert(publish, headers.as_ref(), gate, &mut found)?;
         // A delayed message keeps its `BCC` header, because the keys in it are needed again after the delay.
         // For the same reason, a moved one loses its `CC` header.
         let is_delayed = || found.iter().any(|queue| meta.delayed_exchange(*queue).is_some());

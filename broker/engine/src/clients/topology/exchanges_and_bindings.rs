@@ -11,6 +11,7 @@ use crate::clients::gate::ClientGate;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_exchange};
 use crate::clients::topology::per_connection_limits::Object;
 use crate::cluster::Cluster;
+use crate::cluster::metadata::repeated_declarations::ask_unless_repeated;
 use crate::command_waiters::{Continuation, Waiter};
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -48,6 +49,7 @@ pub(in crate::clients) fn admit(call: Call, gate: ClientGate<'_>) -> Result<Perm
         }
         Call::BindExchange { destination, source, routing_key, arguments } => {
             let binding = binding(&source, to_exchange(destination), routing_key, &arguments, gate)?;
+            gate.meta.check_binding_filter(&vhost, &binding).map_err(refusal_of)?;
             MetaCommand::Bind { vhost, binding, session }
         }
         Call::UnbindExchange { destination, source, routing_key, arguments } => {
@@ -57,6 +59,7 @@ pub(in crate::clients) fn admit(call: Call, gate: ClientGate<'_>) -> Result<Perm
         Call::BindQueue { queue, exchange, routing_key, arguments } => {
             let binding = binding(&exchange, to_queue(queue), routing_key, &arguments, gate)?;
             gate.meta.check_binding(&vhost, &binding).map_err(refusal_of)?;
+            gate.meta.check_binding_filter(&vhost, &binding).map_err(refusal_of)?;
             MetaCommand::Bind { vhost, binding, session }
         }
         Call::UnbindQueue { queue, exchange, routing_key, arguments } => {
@@ -83,7 +86,7 @@ fn binding(
     let (exchange, key) = (source.as_str(), &routing_key.as_bytes()[..]);
     let topic = gate.client.session.adapter().map_or(key, |adapter| adapter.topic_of_binding(key));
     gate.admit(Operation::RouteFrom, Resource::BindingKey { exchange, key, topic })?;
-    let (source, arguments) = (exchange.to_owned(), arguments_of(arguments));
+    let (source, arguments) = (exchange.to_owned(), gate.client.resolve_no_local(arguments_of(arguments)));
     Ok(Binding { source, destination, routing_key: routing_key.into_bytes(), arguments })
 }
 
@@ -120,7 +123,7 @@ impl PermittedChange {
         }
         let user = connections.endpoint(conn).map(|endpoint| &*endpoint.identity);
         let command = charged(self.0, user, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
-        cluster.ask_metadata(command, Waiter::Call { conn, channel, continuation: Continuation::Done });
+        ask_unless_repeated(command, Waiter::Call { conn, channel, continuation: Continuation::Done }, cluster, cx);
         Ok(())
     }
 }

@@ -4,17 +4,22 @@ use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::QueueId;
-use holdfast_machines::meta::{MetaCommand, MetaMachine, QueueType};
+use holdfast_machines::meta::{DEFAULT_DLQ, MetaCommand, MetaMachine, QueueType};
 use holdfast_machines::queue::QueueCommand;
+use holdfast_session::jms::DEFAULT_DLQ_ARGUMENT;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::convert_arguments_and_errors::{arguments_of, refusal_of};
+use crate::clients::adapters::jms;
+use crate::clients::adapters::openwire_advisories::record_creator;
+use crate::clients::commands::queue_counts::CountRequest;
 use crate::clients::gate::{ClientGate, PermittedQueue};
 use crate::clients::streams::refuse_for_stream;
 use crate::clients::topology::declare_limits::{charged, check_capacity_for_queue};
 use crate::clients::topology::per_connection_limits::Object;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
+use crate::cluster::metadata::repeated_declarations::ask_unless_repeated;
 use crate::command_waiters::{Continuation, Declaration, Waiter};
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -47,8 +52,11 @@ pub(in crate::clients) fn declare(
     };
     if passive {
         let PermittedQueue { queue, group, .. } = gate.queue_of(&call)?;
-        let waiter = Waiter::Call { conn, channel, continuation: Continuation::Counts { name } };
-        commands.ask(group, QueueCommand::Stat { queue }, waiter, cluster);
+        commands.count(
+            CountRequest { conn, channel, group, queue, continuation: Continuation::Counts { name } },
+            cluster,
+            cx,
+        );
         return Ok(());
     }
     admit(&name, arguments, gate)?;
@@ -62,6 +70,9 @@ pub(in crate::clients) fn declare(
     )?;
     let mut arguments = arguments_of(arguments);
     QueueType::drop_undefined(&mut arguments);
+    if let Some(endpoint) = connections.endpoint(conn).filter(|_| exclusive) {
+        record_creator(&name, &endpoint.identity.name, &mut arguments);
+    }
     cluster.metadata().map_or(Ok(()), |meta| meta.check_streams_exist(&arguments)).map_err(refusal_of)?;
     cluster.metadata().map_or(Ok(()), |meta| meta.check_message_groups_exist(&arguments)).map_err(refusal_of)?;
     if !durable || exclusive || auto_delete {
@@ -80,8 +91,13 @@ pub(in crate::clients) fn declare(
     };
     let user = connections.endpoint(conn).map(|endpoint| &*endpoint.identity);
     let command = charged(command, user, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
-    let name = declared;
-    ask_to_declare(conn, channel, Box::new(Declaration { name, exclusive, command, repeats: 3 }), cluster);
+    let declaration = Box::new(Declaration { name: declared, exclusive, command: command.clone(), repeats: 3 });
+    ask_unless_repeated(
+        command,
+        Waiter::Call { conn, channel, continuation: Continuation::Declare(declaration) },
+        cluster,
+        cx,
+    );
     Ok(())
 }
 
@@ -93,6 +109,9 @@ pub(in crate::clients) fn generated_name(cx: &mut Cx) -> String {
 pub(in crate::clients) fn admit(name: &str, arguments: &FieldTable, gate: ClientGate<'_>) -> Result<(), Refusal> {
     gate.admit(Operation::Declare, Resource::Queue(name))?;
     let is_there = gate.meta.vhost(gate.vhost()).is_some_and(|it| it.queues.contains_key(name));
+    if !is_there && name != DEFAULT_DLQ && arguments.get(DEFAULT_DLQ_ARGUMENT) == Some(FieldValue::Bool(true)) {
+        jms::default_dlq::admit(name, gate)?;
+    }
     let dead_letters = if is_there { None } else { arguments.get("x-dead-letter-exchange") };
     if let Some(exchange) = dead_letters.as_ref().and_then(FieldValue::as_text) {
         // Check these permissions now, because dead letters are published without a check.

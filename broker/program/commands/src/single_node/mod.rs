@@ -9,6 +9,7 @@
 //! - `kafka_listener`, `kafka_settings`: the listener for Kafka clients, and what the variables of Kafka's images mean.
 //! - `choose_data_dir`: where the data directory is.
 //! - `drop_root`: how the image for Compose gets a data directory that it can write.
+//! - `openwire_listener`: the listener for ActiveMQ's clients.
 //! - `plugin_listeners`: the listeners for STOMP and MQTT.
 //! - `prepare_data_dir`: the files that this command adds to the data directory.
 //! - `bootstrap_and_readiness`: what happens between the member's start and its first client.
@@ -21,6 +22,7 @@ mod env_vars;
 mod import_definitions;
 mod kafka_listener;
 pub(crate) mod kafka_settings;
+mod openwire_listener;
 mod plugin_listeners;
 mod prepare_data_dir;
 mod rabbitmq_conf_mapping;
@@ -35,7 +37,7 @@ use holdfast_server::config::listeners::ListenerConfig;
 use holdfast_server::config::shovel_allowlists::ShovelsConfig;
 use holdfast_server::config::{
     Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, RabbitmqCompatibility,
-    authentication, rabbitmq_compatibility,
+    activemq_compatibility, authentication, rabbitmq_compatibility,
 };
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::memory_limit_bytes;
@@ -96,8 +98,13 @@ pub struct SingleArgs {
     /// The RabbitMQ version to imitate: 3.13 or 4.3.
     #[arg(long, value_name = "VERSION", env = rabbitmq_compatibility::VARIABLE)]
     rabbitmq_compatibility: Option<RabbitmqCompatibility>,
+    /// Apply ActiveMQ's conventions, such as ActiveMQ.DLQ and virtual topics, to AMQP 1.0 and STOMP clients.
+    #[arg(long, env = activemq_compatibility::VARIABLE)]
+    activemq_compatibility: bool,
     #[command(flatten)]
     kafka: kafka_listener::KafkaArgs,
+    #[command(flatten)]
+    openwire: openwire_listener::OpenWireArgs,
 }
 
 /// Runs the member until the process is told to stop.
@@ -137,6 +144,7 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
         let listen = Some(Listen::At(SocketAddr::new(ip, plugin.at.port)));
         config.set_listener(plugin.kind, ListenerConfig { listen, ..plugin.config.clone() });
     }
+    args.openwire.add_to(&mut config, &settings.account);
     config.add_clients_of(&environment)?;
     let kafka = KafkaSettings::apply(args.kafka.take_from(&mut config, &settings.account), is_in_image, &mut config);
     let prepare = || {
@@ -216,6 +224,7 @@ fn config(args: &SingleArgs, settings: &Settings, volume: &Volume, console_warni
         shovels: None,
         peer_compression: None,
         rabbitmq_compatibility: args.rabbitmq_compatibility.unwrap_or_default(),
+        activemq_compatibility: args.activemq_compatibility.then_some(true),
         advertise: Advertise { peer: PEER_ADDRESS.into(), ..Advertise::default() },
         tls: volume.tls_files(),
         limits: Limits {

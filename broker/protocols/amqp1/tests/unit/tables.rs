@@ -208,7 +208,7 @@ fn a_refused_link_leaves_the_connection_open() {
         (sender(&[Text("/queues/a%0Ab")]), "", "invalid-field"),
         (sender(&[Text("/typo/q")]), "", "invalid-field"),
         (receiver(&[Text("/exchange/x")]), "", "invalid-field"),
-        (receiver(&terminus("q", &[(7, Map(&[Symbol("jms-selector"), Text("a")]))])), "", "not-implemented"),
+        (receiver(&terminus("q", &[(7, Map(&[Symbol("jms-selector"), Text("a =")]))])), "", "invalid-field"),
     ] {
         after([]).play([
             (act, requests, &format!("Attach refused; Detach {error}")),
@@ -229,7 +229,7 @@ fn a_browser_asks_for_pages_within_its_credit_and_settles_nothing() {
 
 #[test]
 fn outcomes_of_publishes() {
-    let later = Described(Kind::MessageAnnotations, &Map(&[Symbol("x-opt-delivery-delay"), Uint(5)]));
+    let later = Described(Kind::MessageAnnotations, &Map(&[Symbol("x-opt-delivery-repeat"), Uint(5)]));
     after([sender(QUEUE), transfer(5, &[BODY]), transfer(6, &[BODY]), transfer(7, &[BODY])]).play([
         (Confirm(2), "", "Disposition 7-7 Accepted"),
         (Reject(0), "", "Disposition 5-5 Rejected resource-limit-exceeded"),

@@ -22,12 +22,16 @@ pub enum LinkCall {
     EnsureDeclared(Box<Declaration>),
     /// Fails unless the exchange exists and the user may publish to it.
     CheckExchange(ShortStr),
+    /// Causes [`LinkEvent::TemporaryQueues`] now, and after each change.
+    WatchTemporaryQueues,
     /// → [`Reply::Queue`], also for the exclusive queue of another connection.
     Describe(ShortStr),
     /// → [`Reply::Bindings`]: those from exchanges that the user may read.
     Bindings { destination: ShortStr, is_queue: bool },
     /// → [`Reply::Browsed`].
     Browse(Box<Browse>),
+    /// See [`crate::jms`].
+    Jms(Box<crate::jms::JmsCall>),
 }
 
 /// Asks for the next ready messages of a queue, which stay there.
@@ -98,6 +102,8 @@ pub enum LinkEvent {
     SecretUpdated,
     /// On channel 0: whether publishers must wait.
     Blocked(bool),
+    /// On channel 0.
+    TemporaryQueues(std::sync::Arc<super::temporary_queues::TemporaryQueues>),
     /// A call has succeeded. With `is_last`, so have all calls of the channel.
     Replied {
         reply: Reply,
@@ -144,6 +150,9 @@ impl Channel {
     pub(crate) fn link_input(&mut self, input: LinkInput, shared: &mut Shared) -> Result<(), AmqpError> {
         match input {
             LinkInput::Call(call) => self.call(Call::Link(call), PendingResponse::Link, false, MethodId::NONE, shared),
+            LinkInput::Credit(credit) if self.consumers.len() > 1 || self.shared_credit.is_some() => {
+                self.share_credit(credit, shared)?
+            }
             LinkInput::Credit(credit) => {
                 shared.out.request(Request::Credit { channel: self.id, consumer: self.last_consumer, credit })
             }
@@ -170,7 +179,9 @@ impl Connection {
 
     /// The consumer has got all that its queue had for it, and has no credit left.
     pub fn drained(&mut self, channel: ChannelId) {
-        if !self.has_failed(channel) {
+        if !self.has_failed(channel)
+            && self.channels.get_mut(&channel.number).is_none_or(|open| open.consumer_drained(&mut self.shared))
+        {
             self.shared.notify_link(channel.number, LinkEvent::Drained);
         }
     }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldTable, ReplyCode, ShortStr};
 use holdfast_session::adapter::amqp1_links::{Browsed, BrowserPosition, LinkCall, QueueAttributes};
 use holdfast_session::adapter::{ListenerSettings, ProtocolAdapter};
+use holdfast_session::jms::JmsCall;
 use holdfast_session::mqtt_engine_calls::{MqttCall, MqttReply, PacketId, Storage};
 use holdfast_session::{Call, ChannelId, Config, Connection, Delivery, Publish, Refusal, Reply, Request};
 
@@ -173,6 +174,13 @@ impl Engine {
             }
             Request::Settle(it) => format!("{:?} {}-{}", it.outcome, it.first, it.last),
             Request::Credit { credit, .. } => format!("credit {}{}", credit.total, flags(&[("drain", credit.drains)])),
+            // It follows each `ensure` of a JMS queue, so the tables leave it out.
+            Request::Call { channel, call: Call::Link(LinkCall::Jms(call)) }
+                if matches!(*call, JmsCall::UseDefaultDlq(_)) =>
+            {
+                self.reply(channel, Reply::Done);
+                return None;
+            }
             Request::Call { channel, call } => {
                 if let Call::Consume { consumer, .. } = call {
                     self.consumer = Some((channel, consumer));
@@ -230,6 +238,7 @@ fn describe(call: &Call) -> String {
         Call::SelectTx => "tx".into(),
         Call::CommitTx { publishes, .. } => format!("commit {}", publishes.len()),
         Call::Link(LinkCall::EnsureQueue(name)) => format!("ensure {name}"),
+        Call::Link(LinkCall::EnsureDeclared(queue)) => format!("ensure {}", queue.name),
         Call::Link(LinkCall::CheckExchange(name)) => format!("check '{name}'"),
         Call::Link(LinkCall::Describe(name)) => format!("describe {name}"),
         Call::Link(LinkCall::Browse(it)) => {
