@@ -90,6 +90,7 @@ impl Member {
             shovels: None,
             peer_compression: None,
             rabbitmq_compatibility: Default::default(),
+            activemq_compatibility: Default::default(),
             avoid_slow_members: None,
             log_level: None,
             advertise: Advertise { peer: member.advertised(), ..Advertise::default() },
