@@ -222,6 +222,14 @@ fn a_missing_queue_closes_the_connection() {
 }
 
 #[test]
+fn a_repeated_schedule_is_rejected_and_not_published() {
+    let mut engine = subscribed("1.2", "client");
+    let send = frame("SEND destination:q AMQ_SCHEDULED_REPEAT:5");
+    engine.play([(send, "declare 'q' durable; lost", "ERROR not_implemented")]);
+    assert!(String::from_utf8_lossy(&engine.output).contains("repeated messages") && engine.connection.is_closed());
+}
+
+#[test]
 fn bad_input_is_explained_and_closes_the_connection() {
     let many: Vec<_> = (0..257).map(|number| format!("h{number}:v")).collect();
     for (act, reason) in [
@@ -232,7 +240,6 @@ fn bad_input_is_explained_and_closes_the_connection() {
         (frame("SEND destination:/queue/"), "not a valid destination"),
         (frame("SEND destination:/topic/a/b"), "not a valid destination"),
         (frame("SEND destination:q priority:256"), "'priority' cannot be"),
-        (frame("SEND destination:q AMQ_SCHEDULED_REPEAT:5"), "repeated messages"),
         (frame("SEND content-length:2001"), "limit of 2000 bytes"),
         (frame(&format!("SEND destination:{}", "q".repeat(256))), "longer than 255"),
         (frame(&format!("SEND {}", many.join(" "))), "256 headers"),
