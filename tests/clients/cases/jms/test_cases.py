@@ -36,6 +36,8 @@ FAIL_IN_ACTIVEMQ = {
     },
     "tcp": {"selectorBehindBacklog": "no message", "deliveryDelay": "java.lang."},
 }
+# ActiveMQ 6 names the exceptions of `jakarta.jms`, which this client does not know.
+FAIL_IN_ACTIVEMQ_WITH_5_15 = dict.fromkeys(["unsubscribeUnknown", "clientIdIsUnique"], "JMSException: jakarta.jms.")
 
 
 def check(client: Client, port: int, failing: dict[str, str]) -> None:
@@ -59,7 +61,8 @@ def original() -> Iterator[ActiveMQ]:
 @pytest.mark.needs("jms")
 @pytest.mark.parametrize("client", CLIENTS.values(), ids=list(CLIENTS))
 def test_activemq(client: Client, original: ActiveMQ) -> None:
-    check(client, original.amqp_port if client.scheme == "amqp" else original.openwire_port, FAIL_IN_ACTIVEMQ[client.scheme])
+    failing = FAIL_IN_ACTIVEMQ[client.scheme] | (FAIL_IN_ACTIVEMQ_WITH_5_15 if client.version == "5.15" else {})
+    check(client, original.amqp_port if client.scheme == "amqp" else original.openwire_port, failing)
 
 
 @pytest.mark.slow
@@ -75,5 +78,5 @@ def test_holdfast(client: Client) -> None:
 def test_the_manual_lists_each_difference() -> None:
     page = (servers.ROOT / "docs/activemq-compatibility.md").read_text()
     failing = {name for table in (FAIL_IN_HOLDFAST, FAIL_IN_ACTIVEMQ) for names in table.values() for name in names}
-    assert set(re.findall(r"^\| `(\w+)`", page, re.MULTILINE)) & CASES == failing
+    assert set(re.findall(r"^\| `(\w+)`", page, re.MULTILINE)) & CASES == failing | set(FAIL_IN_ACTIVEMQ_WITH_5_15)
     assert f"{len(CASES)} JMS cases" in page
