@@ -85,6 +85,16 @@ regressions! {
     a_new_cluster_does_not_wait_for_the_claim_of_a_former_member:
         [Edit("storage: {storageClassName: absent}"), Run(1), HoldClaims];
     a_new_cluster_in_a_strict_mesh_forms_with_the_annotations: [InjectSidecars, Settle, INBOUND_ONLY, OUTBOUND_TOO, Settle];
+    a_member_that_the_mesh_cuts_off_gets_the_annotations_before_the_window: [
+        Edit("maintenance: {windows: [{schedule: '0 3 29 2 *', duration: 1m}]}"),
+        Settle,
+        INBOUND_ONLY,
+        OUTBOUND_TOO,
+        InjectSidecars,
+        Settle,
+        DeletePod(1),
+        Settle,
+    ];
     a_new_cluster_that_its_sidecars_cut_off_heals_with_a_revert: [SIDECAR];
     a_new_cluster_that_never_gets_a_quorum_is_stalled: [SIDECAR, INBOUND_ONLY];
     a_revert_reaches_a_member_that_its_sidecar_cuts_off: [Settle, SIDECAR];

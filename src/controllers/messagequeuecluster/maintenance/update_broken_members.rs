@@ -25,10 +25,13 @@ pub fn why_down(member: &MemberFacts, now: Timestamp) -> Option<String> {
         return member.podless_since.is_some_and(lasts).then(|| "Kubernetes does not create its pod".into());
     };
     let unschedulable = pod.unschedulable.as_ref().filter(|_| pod.created.is_none_or(lasts));
+    let is_silent = !pod.ready && pod.node_unreachable_since.is_none() && member.lasting_silence().is_some();
+    let sidecar = pod.sidecars.first().filter(|_| is_silent);
     unschedulable
         .map(|why| format!("it is unschedulable ({why})"))
         .or_else(|| Some(pod.lasting_failure(now)?.message.clone()))
         .or_else(|| member.start_blocker.clone())
+        .or_else(|| sidecar.map(|name| format!("it is not ready, and does not respond behind its sidecar {name}")))
 }
 
 /// Do its StatefulSet and any pod have one of these hashes?
