@@ -38,8 +38,7 @@ impl Leaders {
         }
     }
 
-    /// Also called before any command of a gateway, which must not meet the consumers of an ended boot. Returns true if
-    /// there was anything to tell.
+    /// Returns true if there was anything to tell.
     pub(super) fn send_ended_boots_to(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let Some(boots) = self.ended_boots.pending.remove(&group) else { return false };
         self.propose_own(group, boots.into_iter().map(|boot| QueueCommand::BootEnded { boot }).collect(), cluster, cx);

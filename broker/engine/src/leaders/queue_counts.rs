@@ -64,7 +64,7 @@ impl Leaders {
         if !is_current || !self.leaderships.is_adopted(group) {
             return Poll::Ready(None);
         }
-        self.send_ended_boots_to(group, cluster, cx);
+        self.propose_paced_changes(group, cluster, cx);
         let now_ms = self.stamp(group, cluster, cx).time_ms();
         let machine = self.queue_machine(group, cluster).filter(|machine| machine.last_seq(boot) >= confirmed);
         let stats = machine.and_then(|machine| machine.stats_without_entry(queue, now_ms));

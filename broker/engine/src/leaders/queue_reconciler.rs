@@ -153,7 +153,20 @@ impl Leaders {
     /// Brings the next groups that may be behind in line with the metadata.
     pub(crate) fn tick_versions(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         for _ in 0..FOLLOW_AT_ONCE {
-            let Some(group) = self.behind.pop_first() else { return };
+            let Some(&group) = self.behind.first() else { return };
+            self.reconcile_if_behind(group, cluster, cx);
+        }
+    }
+
+    /// Called before any command of a gateway. Its client may already know of a change that is still waiting for its
+    /// turn here, such as a new dead-letter exchange.
+    pub(super) fn propose_paced_changes(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
+        self.reconcile_if_behind(group, cluster, cx);
+        self.send_ended_boots_to(group, cluster, cx);
+    }
+
+    fn reconcile_if_behind(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
+        if self.behind.remove(&group) {
             let mut commands: Vec<QueueCommand> = self.version_to_follow(group, cluster).into_iter().collect();
             commands.extend(self.queues_to_configure(group, cluster));
             self.propose_own(group, commands, cluster, cx);

@@ -165,7 +165,7 @@ impl Leaders {
             return self.transient_batch(&batch);
         }
         if self.leaderships.led.get(&group).is_some_and(|leading| leading.adopted) && !self.takes_no_more(group) {
-            self.send_ended_boots_to(group, cluster, cx);
+            self.propose_paced_changes(group, cluster, cx);
             self.collect(group, batch, cluster, cx);
         }
     }
@@ -483,7 +483,7 @@ impl Leaders {
 
     fn push_encoded(&mut self, group: RaftGroupId, from: MemberId, batch: &Bytes, cluster: &mut Cluster, cx: &mut Cx) {
         invariant!(cluster.leaders.leads(group), "only a group's leader collects commands");
-        self.send_ended_boots_to(group, cluster, cx);
+        self.propose_paced_changes(group, cluster, cx);
         if self.takes_no_more(group) {
             return;
         }

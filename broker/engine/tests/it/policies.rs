@@ -65,6 +65,26 @@ fn confirms_follow_a_changed_min_in_sync_replicas_policy() {
     assert_eq!(client.declare(&mut cluster, "q"), (4, 0), "what was confirmed, and nothing of what was refused");
 }
 
+#[test]
+fn a_dead_letter_policy_applies_to_the_very_next_rejection() {
+    for at in 0..3 {
+        let mut cluster = Cluster::ready(3);
+        let mut client = cluster.client(at);
+        client.declare(&mut cluster, "q");
+        client.declare(&mut cluster, "dead");
+        cluster.lead(QUEUE, 0);
+        client.publish(&mut cluster, "q", "poison");
+        client.consume(&mut cluster, "q", "c", false);
+        let tag = client.receive(&mut cluster).tag;
+        let target = [("dead-letter-exchange", Value::string("")), ("dead-letter-routing-key", Value::string("dead"))];
+        assert_eq!(cluster.admin(at, put(PolicyKind::User, "^q$", target.into())), Ok(AdminReply::Done));
+        client.nack(&mut cluster, tag, false);
+        cluster.settle();
+        cluster.run(Duration::from_secs(1));
+        assert_eq!(client.declare(&mut cluster, "dead"), (1, 0), "with the client at member {at}");
+    }
+}
+
 fn alternate(exchange: &str) -> AdminAction {
     let definition = Arguments::from([("alternate-exchange", Value::string(exchange))]);
     let policy = NewPolicy { pattern: "^amq.direct$".into(), apply_to: ApplyTo::Exchanges, priority: 0, definition };
