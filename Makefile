@@ -81,6 +81,7 @@ lint: ## format, lints, types and licences
 	$(CACHE)/console-checks/node_modules/.bin/tsc -p tests/console
 	$(CACHE)/cargo-deny/bin/cargo-deny --locked --workspace check licenses sources
 	cargo fmt --all --check
+	rustfmt --edition 2024 --check release/protobuf-build/src/lib.rs
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 
 crds: ## regenerate crds/, charts/install.yaml and docs/reference.md

@@ -73,9 +73,6 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup toolchain install
       - uses: Swatinem/rust-cache@v2
-      # The build of raft-proto brings no protoc for Apple silicon, and rejects those after 21.
-      - uses: arduino/setup-protoc@v3
-        with: {version: "21.12", repo-token: "${{ github.token }}"}
       - run: make programs BUILD=try PROGRAMS="holdfast-broker holdfast-e2e kubectl-holdfast"
       - run: tests/manual/quick-start target/try/holdfast-broker
       - run: cargo test --locked --profile try -p holdfast-os
