@@ -13,7 +13,8 @@ build image plugin release test-release: BUILD = release
 ##@ Release
 build: programs
 
-image: shell-image ## the broker's and the operator's images, in target/images; TAG=…
+BUSYBOX := $(shell command -v busybox)
+image: $(if $(BUSYBOX),shell-image,no-shell-image) ## the broker's and the operator's images, in target/images; TAG=…
 
 # What Compose files for RabbitMQ and Kafka mount or write to.
 BROKER_FOLDERS := /etc/rabbitmq /etc/rabbitmq/conf.d /var/lib/rabbitmq /var/lib/rabbitmq/mnesia /var/lib/kafka /var/lib/kafka/data \
@@ -48,6 +49,11 @@ shell-image: images
 	    $(BROKER_IMAGE) --shell $$(test $$kind = shell || echo $(COMPOSE_IMAGE)); \
 	done
 
+# Those of an earlier build must not get into a release.
+no-shell-image: images
+	rm -f $(IMAGES)/broker-{shell,compose}.{tar,name}
+	@echo "BusyBox is not installed, so the images with a shell are left out."
+
 plugin: ## kubectl holdfast for this machine, in target/dist
 	$(COMPILE) --bin kubectl-holdfast
 	release/archive $(VERSION) $(BIN)/kubectl-holdfast target/dist kubectl_complete-holdfast
@@ -65,8 +71,7 @@ arm64:
 release: export REGISTRY := $(REGISTRY)
 release: ## images, chart and archives in target/dist, for REGISTRY=…
 	@grep -qxE '[a-z0-9][a-z0-9.-]*(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*/?' <<<"$$REGISTRY" || { echo "make release needs the place that you will push the images to, in lower case and without https://, such as REGISTRY=registry.example/holdfast"; exit 2; }
-	@command -v busybox >/dev/null || { echo "the image with a shell needs BusyBox: install the package busybox"; exit 2; }
-	$(MAKE) shell-image BUILD=$(BUILD) PROGRAMS="holdfast-broker holdfast-operator kubectl-holdfast" IMAGES=target/dist/images IMAGE_PREFIX=$(REGISTRY:/=) TAG=$(VERSION)
+	$(MAKE) image BUILD=$(BUILD) PROGRAMS="holdfast-broker holdfast-operator kubectl-holdfast" IMAGES=target/dist/images IMAGE_PREFIX=$(REGISTRY:/=) TAG=$(VERSION)
 	release/assemble $(VERSION) $(BIN) target/dist/images $(RELEASE) $(TOOLS)
 
 version:
