@@ -60,7 +60,7 @@ pub async fn run_demo(images: &Images, existing: bool) -> Result<()> {
         brokers = brokers.through_the_api_server().await?;
     }
     declare_durable_queue(&brokers.endpoints(), QUEUE, Duration::from_secs(20)).await?;
-    say(&format!("publishing persistent 1 KiB messages at {RATE}/s through all three members, consumers acking"));
+    say(&format!("publishing and consuming {RATE} persistent 1 KiB messages/s on three members"));
     // The load lasts until it is stopped, so both leaders die under it however long a pod takes to return.
     let load = Load::start(&brokers, QUEUE, 3, RATE * LOAD_TIMEOUT.as_secs(), RATE, LOAD_TIMEOUT);
     // On an existing Kubernetes cluster, the process cannot be killed, so the pod is deleted both times.
@@ -75,8 +75,11 @@ pub async fn run_demo(images: &Images, existing: bool) -> Result<()> {
     kubernetes.wait_for_condition(CLUSTER, "Ready", "True", Duration::from_secs(60)).await?;
 
     let longest = failovers.iter().map(|failover| failover.gap_elsewhere_ms).max().unwrap_or(0);
-    print_ledger(&verdict, &failovers);
-    println!("{}", kubernetes.kubectl(&["get", "mqc", "--output=wide"]).await?);
+    print_ledger(&verdict);
+    for failover in &failovers {
+        println!("{}", describe(failover));
+    }
+    println!("{}", kubernetes.kubectl(&["get", "mqc"]).await?);
     report::write(
         "demo",
         &Report {
@@ -89,7 +92,7 @@ pub async fn run_demo(images: &Images, existing: bool) -> Result<()> {
             failovers,
         },
     )?;
-    print_what_next(existing);
+    println!("{}", next_steps(existing));
     ensure!(verdict.is_clean(), "the ledger is not clean: {verdict:?}");
     Ok(())
 }
@@ -112,55 +115,62 @@ async fn wait_for_more_confirms(load: &Load) -> Result<()> {
     load.wait_for_confirmed(load.ledger.confirmed_count() + MESSAGES_PER_PHASE, Duration::from_secs(120)).await
 }
 
-async fn inject_fault(load: &Load, brokers: &Brokers, inject_fault: Fault) -> Result<Failover> {
+async fn inject_fault(load: &Load, brokers: &Brokers, fault: Fault) -> Result<Failover> {
     let leader = brokers.leader_of(QUEUE).await?;
     let at = load.ledger.confirmed_count();
-    let how = match inject_fault {
-        Fault::Sigkill => "SIGKILL to the process of",
-        Fault::ForceDelete => "force-deleting the pod of",
+    let how = match fault {
+        Fault::Sigkill => "SIGKILL to",
+        Fault::ForceDelete => "force-deleting",
     };
     say(&format!("message {at}: {how} the queue's leader, {} on node {}", leader.name, leader.node));
-    let failover = load.inject_fault(brokers, QUEUE, inject_fault).await?;
-    say(&format!(
-        "{} leads now; longest gap between confirms: {} ms for clients on other members, {} ms for clients that lost their member",
-        failover.leader_after, failover.gap_elsewhere_ms, failover.gap_on_struck_ms
-    ));
+    let failover = load.inject_fault(brokers, QUEUE, fault).await?;
+    say(&format!("{} is the new leader", failover.leader_after));
     Ok(failover)
 }
 
-fn print_ledger(verdict: &Verdict, failovers: &[Failover]) {
+fn print_ledger(verdict: &Verdict) {
     println!("\n  The ledger, kept by the clients");
     println!("  confirmed   {:>7}", verdict.confirmed);
     println!("  consumed    {:>7}", verdict.consumed);
     println!("  lost        {:>7}", verdict.lost);
     println!("  duplicates  {:>7}", verdict.duplicates);
-    for failover in failovers {
-        println!(
-            "  {:?}: {} led before, {} after; longest gap {} ms (clients on the struck member: {} ms)",
-            failover.strike,
-            failover.leader_before,
-            failover.leader_after,
-            failover.gap_elsewhere_ms,
-            failover.gap_on_struck_ms
-        );
-    }
     println!();
 }
 
-fn print_what_next(existing: bool) {
+fn describe(failover: &Failover) -> String {
+    let Failover { leader_before, leader_after, .. } = failover;
+    let fault = match failover.strike {
+        Fault::Sigkill => "Process killed",
+        Fault::ForceDelete => "Pod force-deleted",
+    };
+    let pause = |clients: usize, member: &str, ms: u64| match clients {
+        0 => String::new(),
+        _ => format!("    longest pause for publishers on {member}: {ms} ms\n"),
+    };
+    format!(
+        "  {fault}: {leader_after} took over from {leader_before}\n{}{}",
+        pause(failover.clients_elsewhere, "other members", failover.gap_elsewhere_ms),
+        pause(failover.clients_on_struck, "the old leader", failover.gap_on_struck_ms),
+    )
+}
+
+fn next_steps(existing: bool) -> String {
     if existing {
-        println!(
-            "The cluster stays up. Remove it: kubectl -n {NAMESPACE} delete mqc {CLUSTER} && \
-             helm uninstall holdfast-demo -n {NAMESPACE} && kubectl delete namespace {NAMESPACE}"
+        return format!(
+            "The cluster stays up. Remove it:
+  kubectl -n {NAMESPACE} delete mqc {CLUSTER} &&
+    helm uninstall holdfast-demo -n {NAMESPACE} &&
+    kubectl delete namespace {NAMESPACE}
+The CRDs stay. docs/install.md says how your own installation takes them over."
         );
-        println!("The CRDs stay: an installation of your own takes them over with `helm install --take-ownership`.");
-        return;
     }
-    println!("The cluster stays up. Look around:");
-    println!("  tests/cluster/cluster exec -- kubectl -n {NAMESPACE} get mqc,pods -o wide");
-    println!("  tests/cluster/cluster exec -- kubectl -n {NAMESPACE} describe mqc {CLUSTER}");
-    println!("The console: tests/cluster/cluster console {NAMESPACE} {CLUSTER}");
-    println!("Remove everything: make cluster-down");
+    format!(
+        "The cluster stays up. Look around:
+  tests/cluster/cluster exec -- kubectl -n {NAMESPACE} get mqc,pods
+  tests/cluster/cluster exec -- kubectl -n {NAMESPACE} describe mqc {CLUSTER}
+The console: tests/cluster/cluster console {NAMESPACE} {CLUSTER}
+Remove everything: make cluster-down"
+    )
 }
 
 pub fn say(line: &str) {
@@ -170,4 +180,35 @@ pub fn say(line: &str) {
 /// Tells whether `kubectl` reaches an API server.
 pub async fn api_server_answers() -> bool {
     run("kubectl", &["get", "--raw=/readyz", "--request-timeout=5s"], None).await.is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failover(strike: Fault) -> Failover {
+        Failover {
+            strike,
+            leader_before: "demo-0-0".to_owned(),
+            leader_after: "demo-1-0".to_owned(),
+            clients_on_struck: 1,
+            clients_elsewhere: 2,
+            gap_elsewhere_ms: 12_000,
+            gap_on_struck_ms: 34_000,
+        }
+    }
+
+    #[test]
+    fn the_last_lines_fit_a_terminal() {
+        let failovers = [Fault::Sigkill, Fault::ForceDelete].map(|fault| describe(&failover(fault)));
+        for text in failovers.into_iter().chain([true, false].map(next_steps)) {
+            assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+        }
+    }
+
+    #[test]
+    fn no_pause_is_shown_for_a_member_without_publishers() {
+        let text = describe(&Failover { clients_on_struck: 0, ..failover(Fault::Sigkill) });
+        assert!(text.contains("other members: 12000 ms") && !text.contains("old leader"), "{text}");
+    }
 }
