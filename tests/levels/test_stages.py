@@ -1,6 +1,7 @@
 """How the levels count, resume and skip."""
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -38,6 +39,15 @@ def test_a_resumed_run_repeats_all_but_the_tests_that_passed(tmp_path: Path, mon
 
 def test_nothing_runs_after_a_required_stage_has_failed(tmp_path: Path) -> None:
     assert [it.failed for it in stages.run([Stage("false", Kind.REQUIRED), Stage("true")], tmp_path)] == [1]
+
+
+def test_make_test_first_says_how_long_it_takes(tmp_path: Path) -> None:
+    # The copy lacks the script of the first stage, so its run ends there.
+    copy = shutil.copytree(ROOT / "tests/levels", tmp_path / "tests/levels")
+    done = subprocess.run([sys.executable, copy / "run", "test"], capture_output=True, text=True, check=False)
+    introduction, _ = done.stdout.split("==== .ci/install", 1)
+    assert "minutes" in introduction
+    assert "make quick" in introduction
 
 
 @pytest.mark.ci
