@@ -72,6 +72,7 @@ impl Stomp {
         if std::mem::replace(&mut self.prepared_us, session.now_us()) != session.now_us() {
             self.prepared.clear();
         }
+        let names_queue = matches!(destination, Destination::Queue(_));
         let (exchange, routing_key, routing) = match destination {
             Destination::Jms(named) => {
                 properties.expiration = properties.expiration.or(expiration_of(&frame, now_ms)?);
@@ -80,16 +81,16 @@ impl Stomp {
                 let message = self.with_delay(message, &frame, now_ms, session)?;
                 return self.send_to_each(&named.all, &message, &frame, session);
             }
-            Destination::Queue(queue) => {
-                self.ensure_queue(&queue, &frame, session)?;
-                // The queue may be deleted just after the check. The client must then get an error, not a receipt.
-                (ShortStr::EMPTY, queue, Routing::Mandatory)
-            }
+            // The queue may be deleted just after the check. The client must then get an error, not a receipt.
+            Destination::Queue(queue) => (ShortStr::EMPTY, queue, Routing::Mandatory),
             Destination::ExistingQueue(queue) => (ShortStr::EMPTY, queue, Routing::Plain),
             Destination::Exchange { name, key } => (name, key, Routing::Plain),
         };
         let message = Message { exchange, routing_key, properties: properties.encode(), body: frame.body.clone() };
         let message = self.with_delay(message, &frame, now_ms, session)?;
+        if names_queue {
+            self.ensure_queue(&message.routing_key, &frame, session)?;
+        }
         self.publish(message, routing, &frame, session)
     }
 

@@ -143,7 +143,8 @@ class Frames(Case):
         for name in "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_CRON":
             client = self.stomp()
             client.do("send", "/topic/t", "x", None, {name: "0"})
-            self.assertRegex(client.ask("send", "/topic/t", "x", None, {name: "5000"}).body, f"{name}.* not supported")
+            self.assertRegex(client.ask("send", "/queue/new", "x", None, {name: "5000"}).body, f"{name}.* not supported")
+        self.assertIsNone(self.cluster.ready(self.host, "new"))
 
     def test_heartbeats_keep_an_idle_connection(self) -> None:
         client = self.stomp(heartbeats=(1000, 1000), heart_beat_receive_scale=3)
