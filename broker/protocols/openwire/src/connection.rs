@@ -157,7 +157,7 @@ impl OpenWire {
             Continuation::Open => self.phase = Phase::Open,
             Continuation::AddProducer(info) => self.producers.add(&info)?,
             Continuation::Publish(publication) => return Ok(self.publish(*publication, session)),
-            Continuation::StartConsumer(channel) => self.consumers.start(channel),
+            Continuation::StartConsumer(channel) => return Ok(self.consumers.start(channel, &self.current, session)),
             Continuation::AddTemporary(destination) => self.temporary.add_own(&destination),
             Continuation::DeleteSubscription(queue) => return self.delete_subscription(queue, session),
             Continuation::Remove(remove) => return self.remove(remove, session),
@@ -252,7 +252,11 @@ impl OpenWire {
             LinkEvent::Resolved { number, is_stored } => self.resolved(number, is_stored, session),
             LinkEvent::Replied { reply: Reply::Queue(found), .. } => self.has_found_queue = found.is_some(),
             LinkEvent::Replied { reply: Reply::Browsed(page), .. } => self.consumers.browsed(channel, page, session),
-            LinkEvent::Drained => self.consumers.drained(channel, session),
+            LinkEvent::Drained => {
+                if let Some(creation) = self.consumers.drained(channel, session) {
+                    self.respond(creation, Ok(()), session);
+                }
+            }
             LinkEvent::TimedOut { .. } => {
                 return Err(consumer_lost("a message was not acknowledged within the consumer timeout"));
             }

@@ -9,7 +9,7 @@ use holdfast_session::adapter::amqp1_links::{Browse, Browsed, BrowserPosition, C
 use holdfast_session::adapter::{Message, Session};
 use holdfast_session::jms::{Destinations, Kind};
 
-use crate::codec::{Command, ConsumerId, Destination, DestinationKind, Dispatch, JmsMessage};
+use crate::codec::{Command, ConsumerId, Destination, DestinationKind, Dispatch, Header, JmsMessage};
 use crate::message_conversion::{DeliveryContext, from_stored};
 use crate::unacked::Unacked;
 
@@ -49,7 +49,10 @@ pub(crate) struct Consumer {
     /// The queue of its durable subscription.
     pub durable: Option<ShortStr>,
     pub browser: Option<Browser>,
+    pub has_selector: bool,
     pub state: State,
+    /// The request that has created it, while its response waits for the first search.
+    pub creation: Option<Header>,
     pub prefetch: usize,
     pub pull: Option<OpenPull>,
     pub unacked: Unacked,
@@ -63,6 +66,19 @@ pub(crate) struct Consumer {
 impl Consumer {
     fn wanted(&self) -> usize {
         self.prefetch.saturating_sub(self.unacked.prefetched()).max(usize::from(self.pull.is_some()))
+    }
+
+    /// A client with a prefetch times a `receive` by itself. Camel and `JmsTemplate` create a consumer for each, so they
+    /// would never get a match that takes longer to find. Such a consumer is confirmed once it has its first match, or
+    /// the queue has none.
+    pub fn search_first(&mut self, creation: Header, channel: u16, session: &mut Session) {
+        (self.state, self.creation, self.granted) = (State::Waiting, Some(creation), 1);
+        session.grant(channel, Credit { total: 1, drains: true });
+    }
+
+    pub fn needs_first_search(&self) -> bool {
+        let has_one_queue = matches!(&self.parts.all[..], [only] if only.kind == Kind::Queue);
+        self.has_selector && has_one_queue && self.prefetch > 0 && self.browser.is_none()
     }
 
     pub fn ask_for_messages(&mut self, channel: u16, session: &mut Session) {

@@ -76,10 +76,14 @@ impl Consumers {
         Some(consumer)
     }
 
-    pub fn start(&mut self, channel: u16) {
-        if let Some(consumer) = self.change(channel) {
-            consumer.state = State::Ready;
+    pub fn start(&mut self, channel: u16, creation: &Header, session: &mut Session) -> Progress {
+        let Some(consumer) = self.change(channel) else { return Progress::Done };
+        if consumer.needs_first_search() && session.takes_deliveries() {
+            consumer.search_first(creation.clone(), channel, session);
+            return Progress::Overlaps;
         }
+        consumer.state = State::Ready;
+        Progress::Done
     }
 
     /// After a failover, a client subscribes with a prefetch of 0, and raises it once it has emptied its buffers.
@@ -121,10 +125,11 @@ impl Consumers {
         }
     }
 
-    pub fn drained(&mut self, channel: u16, session: &mut Session) {
-        if let Some(consumer) = self.change(channel) {
-            consumer.drained(session);
-        }
+    /// Returns the request whose response has waited for this.
+    pub fn drained(&mut self, channel: u16, session: &mut Session) -> Option<Header> {
+        let consumer = self.change(channel)?;
+        consumer.drained(session);
+        consumer.creation.take()
     }
 
     pub fn ask_for_messages(&mut self, session: &mut Session) {
@@ -211,6 +216,7 @@ impl OpenWire {
         let (parts, selector) = (self.sources(&destination, &info, session)?, selector_of(&info)?);
         let durable = info.subscription.as_deref().map(|name| self.unused_subscription(name)).transpose()?;
         let mut fixed_bytes = CONSUMER_BYTES + 2 * destination.name().len();
+        let has_selector = selector.is_some();
         let browser = if info.is_browser {
             fixed_bytes += info.selector.map_or(0, |text| text.len() * SELECTOR_WEIGHT);
             Some(start_browser(&parts, selector, channel, session)?)
@@ -236,7 +242,9 @@ impl OpenWire {
             parts,
             durable,
             browser,
+            has_selector,
             state: State::Starting,
+            creation: None,
             prefetch: usize::try_from(info.prefetch).unwrap_or(0),
             pull: None,
             unacked: Unacked::default(),
@@ -289,6 +297,9 @@ impl OpenWire {
         for channel in self.consumers.channels_of(object).collect::<Vec<_>>() {
             let Some(consumer) = self.consumers.remove(channel) else { continue };
             self.transactions.consumer_closed(channel);
+            if let Some(creation) = consumer.creation {
+                self.respond(creation, Ok(()), session);
+            }
             if consumer.browser.is_none() && consumer.state == State::Ready {
                 // Otherwise the queue would deliver the returned messages here again.
                 session.grant(channel, Credit { total: 0, drains: false });

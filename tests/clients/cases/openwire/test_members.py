@@ -78,6 +78,18 @@ class Members(Case):
         device.publish("a/b", "hello")
         self.assertEqual([connection.receive() for _ in range(3)], [hello, hello, Message(b"hello")])
 
+    def test_a_consumer_with_a_selector_has_its_first_match_when_it_is_created(self) -> None:
+        connection = self.connect(1)
+        connection.consume(QUEUE, selector="JMSType = 'early'")
+        for kind in "other", "wanted", "wanted":
+            self.cluster.publish(self.host, "q", [kind], type=kind)
+        connection.consume(QUEUE, selector="JMSType = 'late'")
+        connection.consume(QUEUE, selector="JMSType = 'wanted'")
+        self.assertEqual(list(connection.messages), [Message(b"wanted")])
+        for kind in "early", "late":
+            self.cluster.publish(self.host, "q", [kind], type=kind)
+        self.assertCountEqual([connection.receive().content for _ in range(4)], [b"wanted", b"wanted", b"early", b"late"])
+
     def test_a_deleted_queue_returns_with_the_next_send_and_its_consumers_reconnect(self) -> None:
         producer, consumer = self.connect(), self.connect(1)
         producer.create_producer(QUEUE)

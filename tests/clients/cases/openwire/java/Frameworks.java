@@ -58,7 +58,7 @@ public class Frameworks {
         });
         camel.start();
         ProducerTemplate producer = camel.createProducerTemplate();
-        for (String replies : new String[] {"", "&replyTo=shared", "&replyTo=own&replyToType=Exclusive"}) {
+        for (String replies : new String[] {"", "&replyTo=shared&receiveTimeout=200", "&replyTo=own&replyToType=Exclusive"}) {
             for (String name : new String[] {"a", "b", "c", "d"}) {
                 Features.equal("hello " + name, producer.requestBody("jms:greetings?requestTimeout=60000" + replies, name));
             }
