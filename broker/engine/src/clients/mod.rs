@@ -54,6 +54,7 @@ pub(crate) struct Clients {
     pub(crate) temporary_queues: adapters::openwire_advisories::TemporaryQueueWatch,
     pub(crate) mqtt: MqttSessions,
     pub(crate) jms_client_ids: adapters::jms::client_ids::ClientIds,
+    missing_dlq_warnings: adapters::jms::default_dlq::MissingDlqWarnings,
     deletions: Deletions,
     hang_ups: HangUps,
 }

@@ -71,9 +71,13 @@ class Conventions(guards.Guard):
         self.connect(self.tenant.user(read="^$")).do("send", "/queue/q", "m")
         self.connect(self.tenant.user(write="^$")).do("subscribe", "/queue/q", "s")
         self.assertIsNone(self.has_dlq("q"))
+        until("the warning", lambda: any(f"'q' in vhost '{self.tenant.vhost}' drops poison" in log.read_text() for log in self.cluster.logs()))
         self.denied(Amqp(self.tenant.user(write="^$")), lambda it: it.channel.queue_declare("new", arguments={"x-activemq-dlq": True}))
-        self.connect(self.tenant.user(configure="^$", write=DLQ)).do("subscribe", "/queue/q", "s")
+        permitted = self.tenant.user(configure="^$", write=DLQ)
+        self.connect(permitted).do("subscribe", "/queue/q", "s")
         self.assertTrue(self.has_dlq("q"))
+        records = self.tenant.audited(action="queue.configure", vhost=self.tenant.vhost)
+        self.assertEqual([(it["user"], it["object"], it["outcome"]) for it in records], [(permitted.user, "q", "success")])
 
     def test_a_virtual_topic_needs_its_topic_permission(self) -> None:
         login = self.tenant.user()

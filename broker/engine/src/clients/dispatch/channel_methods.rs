@@ -187,12 +187,26 @@ impl Clients {
         }
     }
 
-    fn jms_call(&mut self, from: ClientChannel, call: JmsCall, cluster: &mut Cluster, cx: &Cx) -> Result<(), Refusal> {
+    fn jms_call(
+        &mut self,
+        from: ClientChannel,
+        call: JmsCall,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Result<(), Refusal> {
         let ClientChannel { conn, channel } = from;
         if let JmsCall::ClaimClientId(claim) = call {
             return self.jms_client_ids.claim(from, claim, &mut self.connections, cluster, cx);
         }
-        match jms::permitted_command(&call, self.connections.gate(conn, cluster, cx)?, cluster) {
+        let gate = self.connections.gate(conn, cluster, cx)?;
+        let command = jms::permitted_command(&call, gate, cluster);
+        if let JmsCall::UseDefaultDlq(queue) = &call {
+            match command {
+                Some(_) => self.connections.audit_default_dlq(from, queue, cx),
+                None => self.missing_dlq_warnings.check(queue.as_str(), gate, cx),
+            }
+        }
+        match command {
             Some(command) => {
                 cluster.ask_metadata(command, Waiter::Call { conn, channel, continuation: Continuation::Done })
             }

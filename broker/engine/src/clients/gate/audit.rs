@@ -9,6 +9,7 @@ use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
 use holdfast_machines::meta::mqtt_sessions::ClientId;
 use holdfast_machines::meta::{Binding, CANARY_VHOST, Destination, MetaMachine};
 use holdfast_session::adapter::amqp1_links::LinkCall;
+use holdfast_session::jms::DEFAULT_DLQ_ARGUMENT;
 use holdfast_session::mqtt_engine_calls::{Connect, MqttCall};
 use holdfast_session::{Call, Refusal, Reply};
 
@@ -59,6 +60,15 @@ impl Endpoint {
 }
 
 impl Connections {
+    /// Called when a call goes on to add the argument to an existing queue. The call's reply gives the outcome.
+    pub(in crate::clients) fn audit_default_dlq(&mut self, place: ClientChannel, queue: &ShortStr, cx: &Cx) {
+        let record = self.endpoint(place.conn).and_then(|by| by.audit(AuditLevel::Changes, "queue.configure", cx));
+        let Some(record) = record else { return };
+        let record =
+            AuditRecord { object: queue.to_string(), detail: format!("{DEFAULT_DLQ_ARGUMENT}: true"), ..record };
+        self.audit.calls.insert(place, Attempt { record, is_wanted: true });
+    }
+
     /// Called for a lost connection.
     pub(in crate::clients) fn audit_bad_sasl(&mut self, conn: ConnId, cx: &mut Cx) {
         let Some(client) = self.connected.get(&conn).filter(|it| it.session.has_bad_sasl()) else { return };
