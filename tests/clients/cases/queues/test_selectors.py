@@ -56,6 +56,27 @@ class Selectors(Case):
             self.assertEqual(self.tenant.ready("q"), expected)
             channel.queue_unbind("q", "amq.direct", "k", foreign)
 
+    def test_each_key_of_a_message_meets_its_filters(self) -> None:
+        for queue, key in ("all", "#"), ("copies", "copy"):
+            self.tenant.declare(queue)
+            self.channel().queue_bind(queue, "amq.topic", key, ONLY_A)
+        for order in "ab":
+            self.cluster.publish(self.tenant.vhost, "first", [order], "amq.topic", headers={"order": order, "CC": ["copy"]})
+        self.assertEqual([self.tenant.ready("all"), self.tenant.ready("copies")], [1, 1])
+
+    def test_the_patterns_of_all_bindings_have_a_limit(self) -> None:
+        self.tenant.declare("q")
+        channel, costly = self.channel(), {SELECTOR: f"order LIKE '%{'_' * 64}%'"}
+        for key in range(4096 // 63):
+            channel.queue_bind("q", "amq.direct", str(key), costly)
+        self.assertRaisesRegex(
+            pika.exceptions.ChannelClosedByBroker, "406.*all subscriptions", self.channel().queue_bind, "q", "amq.topic", "t", costly
+        )
+        channel.queue_bind("q", "amq.topic", "t", {SELECTOR: "order LIKE '%a%'"})
+        channel.queue_bind("q", "amq.direct", "0", costly)
+        channel.queue_unbind("q", "amq.direct", "0", costly)
+        channel.queue_bind("q", "amq.topic", "t", costly)
+
     def test_what_cannot_work_is_rejected(self) -> None:
         closed = pika.exceptions.ChannelClosedByBroker
         for name, value in ("x-queue-type", "stream"), ("x-message-group-by", "group-id"), ("x-single-active-consumer", True):

@@ -11,6 +11,10 @@ use crate::meta::{Binding, ExchangeKind, MetaMachine, Refusal};
 use crate::selector::{ERLANG_ARGUMENT, MessageFields, NO_LOCAL_ARGUMENT, SELECTOR_ARGUMENT, Selector, SelectorError};
 use crate::{Machine, MachineVersion};
 
+/// For all bindings of a virtual host, since one publish may meet them all. The memory budget bounds the other work of
+/// selectors, but a short pattern can read a long header many times.
+const MAX_REPEATED_SEARCHES: usize = 4096;
+
 /// What filters see of a message.
 #[derive(Clone, Copy, Default)]
 pub struct Candidate<'a> {
@@ -77,6 +81,17 @@ impl FilteredTarget {
     }
 }
 
+impl Target {
+    pub(super) fn repeated_searches(&self) -> usize {
+        let Target::Filtered(filtered) = self else { return 0 };
+        filtered.selectors.as_deref().map_or(0, repeated_searches)
+    }
+}
+
+fn repeated_searches(selectors: &[Selector]) -> usize {
+    selectors.iter().map(Selector::repeated_searches).sum()
+}
+
 impl Ord for FilteredTarget {
     fn cmp(&self, other: &Self) -> Ordering {
         (&self.target, &self.conditions).cmp(&(&other.target, &other.conditions))
@@ -98,6 +113,11 @@ impl PartialEq for FilteredTarget {
 impl Eq for FilteredTarget {}
 
 impl MetaMachine {
+    fn has_room_for(&self, selectors: &[Selector], vhost: &str) -> bool {
+        let added = repeated_searches(selectors);
+        added == 0 || added + self.router().repeated_searches(vhost) <= MAX_REPEATED_SEARCHES
+    }
+
     /// Gateways check this before they propose a binding, so that the grammar is no part of the machine version.
     ///
     /// # Errors
@@ -121,7 +141,11 @@ impl MetaMachine {
                 format!("the selector and {NO_LOCAL_ARGUMENT} of a binding must be strings")
             }
             Some(conditions) => match conditions.selectors() {
-                Ok(_) => return Ok(()),
+                Ok(selectors) if self.has_room_for(&selectors, vhost) || self.is_bound(vhost, binding) => return Ok(()),
+                Ok(_) => format!(
+                    "the LIKE patterns of all subscriptions in vhost '{vhost}' would need more than \
+                     {MAX_REPEATED_SEARCHES} searches: use only one of the form '%text%', without '_'"
+                ),
                 Err(error) => error.to_string(),
             },
         };

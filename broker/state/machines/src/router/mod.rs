@@ -49,6 +49,8 @@ struct Exchange {
     copies: Targets,
     /// Number of bindings whose source is this exchange.
     bindings: usize,
+    /// The sum over their selectors.
+    repeated_searches: usize,
     internal: bool,
     /// The exchange that gets messages which this one cannot route (`alternate-exchange`).
     alternate: Option<String>,
@@ -134,7 +136,7 @@ impl Router {
             return Err(RouteError::Internal);
         }
         let start = queues.len();
-        let mut walk = Walk { routes, publication, headers: None, onward: Vec::new(), queues };
+        let mut walk = Walk { routes, publication, headers: None, onward: Vec::new(), evaluated: None, queues };
         walk.visit(publication.exchange, first);
         walk.follow();
         if queues.len() > start + 1 {
@@ -184,6 +186,7 @@ impl Router {
             rules,
             copies: Targets::default(),
             bindings: 0,
+            repeated_searches: 0,
             internal: info.internal,
             alternate,
             delays: None,
@@ -237,6 +240,7 @@ impl Router {
         let Some(exchange) = self.exchange_mut(vhost, &binding.source) else { return };
         exchange.bindings += 1;
         let target = exchange.rules.filtered(target, binding);
+        exchange.repeated_searches += target.repeated_searches();
         match &mut exchange.rules {
             Rules::Direct(keys) => keys.entry(binding.routing_key.clone()).or_default().add(target),
             Rules::Fanout(targets) | Rules::JmsTopic(targets) => targets.add(target),
@@ -252,6 +256,7 @@ impl Router {
         let Some(exchange) = self.exchange_mut(vhost, &binding.source) else { return };
         exchange.bindings = exchange.bindings.saturating_sub(1);
         let target = exchange.rules.filtered(target, binding);
+        exchange.repeated_searches = exchange.repeated_searches.saturating_sub(target.repeated_searches());
         match &mut exchange.rules {
             Rules::Direct(keys) => {
                 if let Some(targets) = keys.get_mut(&binding.routing_key) {
@@ -321,6 +326,10 @@ impl Router {
             .is_some_and(|exchange| exchange.bindings > 0)
     }
 
+    fn repeated_searches(&self, vhost: &str) -> usize {
+        self.vhosts.get(vhost).map_or(0, |routes| routes.exchanges.values().map(|it| it.repeated_searches).sum())
+    }
+
     fn exchange_mut(&mut self, vhost: &str, name: &str) -> Option<&mut Exchange> {
         self.vhosts.get_mut(vhost)?.exchanges.get_mut(name)
     }
@@ -340,6 +349,8 @@ struct Walk<'a, 'b> {
     headers: Option<Arguments>,
     /// Exchanges to which the message was forwarded and that were not visited yet.
     onward: Vec<&'a str>,
+    /// The filters that a message with several routing keys has met. Each of its keys may lead to the same ones.
+    evaluated: Option<BTreeSet<*const FilteredTarget>>,
     queues: &'b mut Vec<QueueId>,
 }
 
@@ -426,8 +437,15 @@ impl<'a> Walk<'a, '_> {
         match target {
             Target::Queue(id) => self.queues.push(*id),
             Target::Exchange(name) => self.onward.push(name),
-            Target::Filtered(filtered) if filtered.admits(self.publication.candidate) => self.go(&filtered.target),
-            Target::Filtered(_) => {}
+            Target::Filtered(filtered) => self.go_through(filtered),
+        }
+    }
+
+    fn go_through(&mut self, filtered: &'a FilteredTarget) {
+        let has_one_key = self.publication.routing_keys.len() == 1;
+        let is_new = has_one_key || self.evaluated.get_or_insert_default().insert(std::ptr::from_ref(filtered));
+        if is_new && filtered.admits(self.publication.candidate) {
+            self.go(&filtered.target);
         }
     }
 }

@@ -99,6 +99,11 @@ impl Selector {
         4 * self.text_bytes + (self.inputs.searches + self.text_bytes / 64) * properties.as_bytes().len()
     }
 
+    /// How often its patterns may read a message's properties, after the first time.
+    pub(crate) fn repeated_searches(&self) -> usize {
+        self.inputs.searches.saturating_sub(1)
+    }
+
     pub fn memory_bytes(&self) -> usize {
         self.text_bytes * PARSED_BYTES
     }
