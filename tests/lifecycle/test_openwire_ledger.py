@@ -10,11 +10,12 @@ import pytest
 from cases.openwire.programs import INSTALLED, failover_url, java
 from harness import brokers
 from harness.relay import Relay
-from identity import BROKER, Site, until
+from identity import ADMIN, BROKER, Site, http, until
+from link_delays import connections
 from regions import HOST, Member, Region, issue_certificate
 from traffic import judge
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("openwire")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("openwire", "tools")]
 
 PRODUCERS = {"kept": 3, "plain": 1, "transacted": 1}
 
@@ -67,6 +68,28 @@ class Clients:
         until(lambda: not self.missing(), lambda: f"lost: {self.missing()}")
 
 
+def isolate(member: Member, region: Region, relays: list[Relay], clients: Clients) -> None:
+    """It keeps running, and its clients wait there, while the others elect leaders and go on."""
+
+    def is_its_port(port: int) -> bool:
+        return any(int(near) == port for near, _ in connections([member.runs[-1].child.pid]))
+
+    for relay in relays:
+        if relay.port == port_of(member.addresses["peer"]):
+            relay.cut()
+        else:
+            relay.cut_from(is_its_port)
+    until(lambda: member.health()["groups"]["withoutLeader"], lambda: f"{member.name} is not isolated")
+    others = [it for it in region.members if it is not member]
+    # A change of the metadata returns only when the isolated member's lease has ended.
+    change = f"http://{others[0].addresses['management']}/api/vhosts/without-{member.name}"
+    until(lambda: not any(it.health()["groups"]["withoutLeader"] for it in others), lambda: "the majority has no leaders")
+    until(lambda: http("PUT", change, b"{}", ADMIN)[0] < 300, lambda: "the majority does not serve")
+    for relay in relays:
+        relay.heal()
+    clients.are_served(f"{member.name} was cut off from its peers")
+
+
 def partition(region: Region, relays: list[Relay], clients: Clients) -> None:
     for relay in relays:
         relay.cut()
@@ -75,6 +98,8 @@ def partition(region: Region, relays: list[Relay], clients: Clients) -> None:
         relay.heal()
     clients.are_served("all members were cut off from each other")
     for member in region.members:
+        region.catch_up()
+        isolate(member, region, relays, clients)
         region.catch_up()
         member.runs[-1].child.send_signal(signal.SIGSTOP)
         try:

@@ -4,6 +4,7 @@ import collections
 import contextlib
 import socket
 import threading
+from collections.abc import Callable
 
 
 class Relay(contextlib.AbstractContextManager["Relay"]):
@@ -15,6 +16,7 @@ class Relay(contextlib.AbstractContextManager["Relay"]):
         self.port: int = self.listener.getsockname()[1]
         self.sockets: list[socket.socket] = []
         self.is_cut = False
+        self.is_barred: Callable[[int], bool] | None = None
         self.lock = threading.Lock()
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -27,8 +29,18 @@ class Relay(contextlib.AbstractContextManager["Relay"]):
                     each.shutdown(socket.SHUT_RDWR)
             self.sockets.clear()
 
+    def cut_from(self, is_barred: Callable[[int], bool]) -> None:
+        """The same for the connections whose source port is barred."""
+        with self.lock:
+            self.is_barred = is_barred
+            for near in self.sockets[::2]:
+                with contextlib.suppress(OSError):
+                    if is_barred(near.getpeername()[1]):
+                        near.shutdown(socket.SHUT_RDWR)
+
     def heal(self) -> None:
-        self.is_cut = False
+        with self.lock:
+            self.is_cut, self.is_barred = False, None
 
     def __exit__(self, *_: object) -> None:
         self.cut()
@@ -46,9 +58,9 @@ class Relay(contextlib.AbstractContextManager["Relay"]):
     def _accept(self) -> None:
         with contextlib.suppress(OSError):
             while True:
-                near, _ = self.listener.accept()
+                near, (_, port) = self.listener.accept()
                 with self.lock:
-                    far = None if self.is_cut else self._connect()
+                    far = None if self.is_cut or (self.is_barred and self.is_barred(port)) else self._connect()
                     if not far:
                         near.close()
                         continue
