@@ -34,7 +34,7 @@ groups:
       description: >-
         Queues confirm and deliver nothing until a majority is back. Nothing that was confirmed is lost.
         `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` names the members that are missing: bring them
-        back, see docs/troubleshooting.md. If their disks are gone for good, see docs/disaster-recovery.md.
+        back, see docs/troubleshooting.md. If their disks are permanently lost, see docs/disaster-recovery.md.
 
   # Each member counts the queues of the whole cluster that have fewer replicas than they should.
   #
@@ -105,7 +105,7 @@ groups:
     annotations:
       summary: "Publishers of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} are blocked: {{ $labels.pod }} is low on {{ $labels.resource }}"
       description: >-
-        Consume, purge or delete messages, or give the members more {{ $labels.resource }}; publishing continues by itself. See "Clients" in
+        Consume, purge or delete messages, or give the members more {{ $labels.resource }}; publishing resumes automatically. See "Clients" in
         docs/troubleshooting.md, and "Grow volumes" in docs/operate.md.
 
   - alert: HoldfastPublishesRefused
@@ -127,7 +127,7 @@ groups:
       summary: "The disk of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} needs {{ $value | humanizeDuration }} for a sync"
       description: >-
         This is the 99th percentile; confirms of the queues with replicas there may wait for it. Look for other load on the disk, and for its
-        limit of operations per second; else move the member to a faster storage class. See "Disks" in docs/troubleshooting.md.
+        IOPS limit; otherwise move the member to a faster storage class. See "Disks" in docs/troubleshooting.md.
 
   - alert: HoldfastMemberSlow
     expr: max by (namespace, messagequeuecluster, pod, cause) (holdfast_member_slow) > 0
@@ -136,7 +136,7 @@ groups:
     annotations:
       summary: "The {{ $labels.cause }} of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is much slower than that of its peers"
       description: >-
-        Other members lead its queues. Its own clients may be slow, and so may all if another member fails. The pod's log has the figures.
+        Other members lead its queues. Its own clients may be slow, and so may all if another member fails. The pod's log has the measurements.
         Check its volume, its node or its zone. See "Find the cause" in docs/slow-members.md.
 
   - alert: HoldfastClockOff
@@ -156,7 +156,7 @@ groups:
     annotations:
       summary: "{{ $value }} dead letters wait in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }}, in queues led by {{ $labels.pod }}"
       description: >-
-        No queue takes them in: none is bound to the dead-letter exchange, or it is full or has no majority. The log of
+        No queue accepts them: none is bound to the dead-letter exchange, or it is full or has no quorum. The log of
         {{ $labels.pod }} names the queue and the reason. See "Dead letters" in docs/queues.md.
 
   # The maximum bridges a change of the leader, during which no member may report the queue.
@@ -167,7 +167,7 @@ groups:
     annotations:
       summary: "A queue of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} has been paused for an hour"
       description: >-
-        Its consumers get nothing, while publishing goes on. The console's first page names it. If the incident is over,
+        Its consumers get nothing, while publishing continues. The console's first page names it. If the incident is over,
         resume it there, or with `kubectl holdfast resume-queue`. See "Pause a queue" in docs/queues.md.
 
   - alert: HoldfastDamagedReplicas
@@ -179,7 +179,7 @@ groups:
     annotations:
       summary: "Replicas on {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} were damaged in the last hour"
       description: >-
-        The other members give back what is missing, without any action. If it happens again, replace the disk of {{ $labels.pod }}. See "Disks"
+        The other members restore the missing records automatically. If it happens again, replace the disk of {{ $labels.pod }}. See "Disks"
         in docs/troubleshooting.md.
 
   - alert: HoldfastCanaryFails
@@ -252,7 +252,7 @@ groups:
       summary: "The certificate of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} expires in {{ $value | humanizeDuration }}"
       description: >-
         After that clients and other members cannot connect to it. The log of {{ $labels.pod }} says why a newer certificate is not used; if there
-        is none, look whether the operator runs. See "Messages of a member" in docs/troubleshooting.md.
+        is none, check that the operator runs. See "Messages of a member" in docs/troubleshooting.md.
 
   # The operator does not renew this one.
   - alert: HoldfastClientCertificateExpires
@@ -276,9 +276,9 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: "A named consumer of a stream in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is {{ $value | humanizeDuration }} behind, and does not gain"
+      summary: "A named consumer of a stream in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is {{ $value | humanizeDuration }} behind, and is not catching up"
       description: >-
-        Retention takes messages whether or not they were read. The console's page Streams and `rabbitmq-streams list_stream_offsets` show which
+        Retention deletes messages whether or not they were read. The console's page Streams and `rabbitmq-streams list_stream_offsets` show which
         one it is. Start it or make it faster; if nobody uses the name any more, delete its offset. See "Watch and change" in docs/streams.md.
 
   - alert: HoldfastKafkaTransactionStaysOpen
@@ -308,7 +308,7 @@ groups:
     annotations:
       summary: "Cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} has a stream without a limit"
       description: >-
-        It grows until the disk is full and publishers wait. `rabbitmq-streams list_streams name unlimited` shows which one. Set `max-age` or
+        It grows until the disk is full and publishers are blocked. `rabbitmq-streams list_streams name unlimited` shows which one. Set `max-age` or
         `max-length-bytes` by a policy. See "Retention" in docs/streams.md.
 
   # Either the limits are too high for the volume, or streams without a limit of size would use up its free space within
@@ -325,7 +325,7 @@ groups:
     annotations:
       summary: "Streams may fill the disk of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }}"
       description: >-
-        Publishers would then wait. Their limits and sizes add up to 70 % of the volume, or they grow so fast that it is full within 6 hours.
+        Publishers would then be blocked. Their limits and sizes add up to 70 % of the volume, or they grow so fast that it is full within 6 hours.
         `rabbitmq-streams list_streams name message_bytes max_length_bytes` shows them. Lower `max-length-bytes` by a policy, or see "Grow volumes"
         in docs/operate.md.
 
@@ -369,7 +369,7 @@ groups:
     annotations:
       summary: "The newest point in the archive of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is {{ $value | humanizeDuration }} old"
       description: >-
-        Clients are served, but a restore or a failover would lose what came since. The condition ArchiveHealthy in
+        Clients are served, but a restore or a failover would lose all newer messages. The condition ArchiveHealthy in
         `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says why. See "Archives and standbys" in
         docs/troubleshooting.md.
 
@@ -381,7 +381,7 @@ groups:
     annotations:
       summary: "{{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} has used {{ $value | humanizePercentage }} of its backlog for the archive"
       description: >-
-        The store is slow or away. When the backlog is full, the archive gets a gap; clients are served all the same. Bring the store back: the
+        Object storage is slow or down. When the backlog is full, the archive gets a gap; clients are still served. Restore access to it: the
         condition ArchiveHealthy in `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says what is wrong.
 
   - alert: HoldfastArchiveGap
@@ -391,8 +391,8 @@ groups:
       summary: "The archive of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} got a gap in the last hour"
       description: >-
         A restore to a time in the gap needs `allowPartial`. `status.archive.gaps` of
-        `kubectl get mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }} -o yaml` has the times. The archive goes on by itself. If the
-        store was away, a greater `archive.maxBacklog` lasts longer.
+        `kubectl get mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }} -o yaml` has the times. The archive continues automatically. If the
+        bucket was unavailable, raise `archive.maxBacklog` to survive longer outages.
 
   # The second case is a standby whose first member is away, and so has no series.
   - alert: HoldfastStandbyLags
@@ -404,7 +404,7 @@ groups:
     annotations:
       summary: "The standby {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is more than a minute behind its primary"
       description: >-
-        The primary or the store may be lost, or the standby cannot keep up. The condition Following in
+        The primary or object storage may be down, or the standby cannot keep up. The condition Following in
         `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says which. See "Archives and standbys" in
         docs/troubleshooting.md.
 
@@ -466,7 +466,7 @@ groups:
       summary: "The operator {{ $labels.namespace }}/{{ $labels.pod }} cannot finish its work on a cluster or backup"
       description: >-
         `kubectl logs {{ $labels.pod }} -n {{ $labels.namespace }}` names the object and the error, and `kubectl describe` of the object says what to
-        change. Clusters go on serving. See "Conditions and Events" in docs/troubleshooting.md.
+        change. Clusters keep serving. See "Conditions and Events" in docs/troubleshooting.md.
 
   - alert: HoldfastOperatorDown
     expr: |
@@ -477,5 +477,5 @@ groups:
     annotations:
       summary: "No Holdfast operator works in namespace {{ $labels.namespace }}"
       description: >-
-        Clusters go on serving, but nothing repairs, scales or backs them up. Look at the operator's pods and their logs:
+        Clusters keep serving, but nothing repairs, scales or backs them up. Look at the operator's pods and their logs:
         `kubectl get pods -n {{ $labels.namespace }} -l app.kubernetes.io/component=operator`. See docs/install.md.
