@@ -65,7 +65,7 @@ pub enum CertificateError {
     Name(String),
     #[error("the PEM text of a certificate or key cannot be read: {0}")]
     Pem(#[from] rustls::pki_types::pem::Error),
-    #[error("the certificate does not fit TLS: {0}")]
+    #[error("the certificate cannot be used for TLS: {0}")]
     Tls(#[from] rustls::Error),
 }
 

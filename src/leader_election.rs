@@ -191,8 +191,8 @@ impl Election {
             tracing::warn!(
                 lease = self.name,
                 token,
-                "raising the token, since brokers know a higher one from another operator; if both manage the same clusters, \
-                 give each its own --controller-name"
+                "raising the fencing token, since brokers know a higher one from another operator; if both manage the \
+                 same clusters, give each its own --controller-name"
             );
             lease.metadata.annotations.get_or_insert_default().insert(TOKEN.into(), token.to_string());
         }

@@ -210,7 +210,7 @@ async fn run(options: RunOptions) -> Result<(), Failure> {
         // Passes in progress are abandoned, since another operator may already be working.
         () = election.hold() => Err(format!("the Lease {} was lost", options.lease_name)),
         () = &mut stop => {
-            tracing::info!("stopping: finishing the passes in progress");
+            tracing::info!("stopping: finishing the reconciliations in progress");
             drop(stopping);
             let _ = tokio::time::timeout(Duration::from_secs(20), &mut controllers).await;
             election.release().await;
@@ -269,7 +269,7 @@ async fn check_api(client: &Client, server: &str, namespaces: &Namespaces) -> Re
             Ok(Err(kube::Error::Api(status))) if matches!(status.code, 401 | 403) => {
                 format!("the API server at {server} does not let this operator list MessageQueueClusters: {}", status.message)
             }
-            Ok(Err(error)) => format!("the API server at {server} cannot be asked: {}", describe_error(&error)),
+            Ok(Err(error)) => format!("the API server at {server} cannot be queried: {}", describe_error(&error)),
             Err(_) => format!("the API server at {server} does not respond within {} s", PAUSE.as_secs()),
         };
         tracing::error!("{said}; check that the API server runs and can be reached from here; retrying");

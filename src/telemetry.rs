@@ -42,18 +42,18 @@ impl Default for Telemetry {
         let failures_by_kind = Family::default();
         let durations = Histogram::new(exponential_buckets(0.005, 2.0, 12));
         let leading = Gauge::default();
-        registry.register("holdfast_operator_reconciles", "Passes over a cluster", passes.clone());
-        registry.register(
-            "holdfast_operator_reconcile_failures",
-            "Passes that could not be finished",
-            failures.clone(),
-        );
+        registry.register("holdfast_operator_reconciles", "Cluster reconciliations", passes.clone());
+        registry.register("holdfast_operator_reconcile_failures", "Failed reconciliations", failures.clone());
         registry.register(
             "holdfast_operator_reconcile_failures_by_kind",
-            "Passes that could not be finished, by the kind of their object",
+            "Failed reconciliations, by resource kind",
             failures_by_kind.clone(),
         );
-        registry.register("holdfast_operator_reconcile_duration_seconds", "Time of a pass", durations.clone());
+        registry.register(
+            "holdfast_operator_reconcile_duration_seconds",
+            "Duration of a reconciliation",
+            durations.clone(),
+        );
         registry.register("holdfast_operator_leading", "1 while this process holds the Lease", leading.clone());
         let registry = Mutex::new(registry);
         Self { registry, passes, failures, failures_by_kind, durations, leading, ready: AtomicBool::new(false) }

@@ -85,7 +85,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         drill = Drill::agreed(connection, &arguments) => drill?,
     };
     if arguments.dry_run {
-        output.print(&drill.plan, &format!("{}\nNothing speaks against it now.", drill.plan.text()))?;
+        output.print(&drill.plan, &format!("{}\nAll safety checks pass.", drill.plan.text()))?;
         return Ok(Exit::Done);
     }
     let (mut traffic, mut meter) = (Traffic::default(), Meter::new(connection, &drill.members));

@@ -54,7 +54,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         if !arguments.no_open && output == Output::Text && stdout().is_terminal() {
             open_browser(&url);
         }
-        note("Ctrl-C ends the forward.");
+        note("Ctrl-C stops port forwarding.");
         keep(connection, &names, &mut forward).await
     };
     tokio::select! {
@@ -98,7 +98,7 @@ async fn keep(connection: &Connection, names: &Names, forward: &mut Forward) -> 
             Ok(next) => (*forward, is_told) = (next, false),
             Err(_) if is_told => {}
             Err(error) => {
-                warn(&format!("the forward has ended, and is tried again: {error:#}"));
+                warn(&format!("port forwarding has stopped, and is retried: {error:#}"));
                 is_told = true;
             }
         }

@@ -50,8 +50,8 @@ struct Program {
     kubectl: KubectlFlags,
 }
 
-const EXIT_CODES: &str = "Exit codes: 0 done and well, 1 error, 2 wrong arguments, 3 failed or not well, \
-                          4 written but not finished, 130 interrupted";
+const EXIT_CODES: &str = "Exit codes: 0 success, 1 error, 2 wrong arguments, 3 failed or unhealthy, 4 written but not \
+                          finished, 130 interrupted";
 
 #[derive(Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "there is one value")]

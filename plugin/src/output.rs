@@ -86,9 +86,9 @@ pub fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> St
 /// the answer.
 pub async fn confirm(question: &str, flag: &str) -> Result<()> {
     if !stdin().is_terminal() {
-        bail!("there is no terminal to ask on; to go on without a question, add {flag}");
+        bail!("there is no terminal to ask on; to skip the confirmation, add {flag}");
     }
-    let _ = write!(stderr(), "{} Type yes to go on: ", printable(question));
+    let _ = write!(stderr(), "{} Type yes to continue: ", printable(question));
     let (answer, answered) = tokio::sync::oneshot::channel();
     // The runtime would wait at the program's end for a task that reads, but not for a thread.
     std::thread::spawn(move || answer.send(stdin().lines().next()));

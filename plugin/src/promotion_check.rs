@@ -123,7 +123,10 @@ fn settings(profiles: Result<Profiles>) -> Vec<Finding> {
     match profiles {
         Ok(Profiles { primary: Some(primary), standby }) => compare(&primary, &standby),
         Ok(_) => {
-            vec![Finding::unknown("settings", "the archive does not have the primary's; brokers before 0.3 write none")]
+            vec![Finding::unknown(
+                "settings",
+                "the archive does not have the primary's settings; brokers before 0.3 write none",
+            )]
         }
         Err(error) => vec![Finding::unknown("settings", error)],
     }
@@ -132,7 +135,7 @@ fn settings(profiles: Result<Profiles>) -> Vec<Finding> {
 fn compare(primary: &Profile, standby: &Profile) -> Vec<Finding> {
     let lacks = |field: &str, of: fn(&Profile) -> &BTreeSet<String>| {
         let missing = Vec::from_iter(of(primary).difference(of(standby)).map(String::as_str)).join(", ");
-        (!missing.is_empty()).then(|| format!("only the primary has in {field}: {missing}"))
+        (!missing.is_empty()).then(|| format!("the standby's {field} lacks these entries of the primary: {missing}"))
     };
     let ca = match (&primary.ca, &standby.ca) {
         _ if ["amqps", "managementTLS"].iter().all(|it| !primary.listeners.contains(*it)) => {

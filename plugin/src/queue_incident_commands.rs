@@ -91,7 +91,7 @@ pub async fn reach(connection: &Connection, cluster: Option<&str>) -> Result<Bro
 pub async fn pause(connection: &Connection, output: Output, arguments: QueueArguments) -> Result<Exit> {
     arguments.call(connection, Method::POST, "pause").await?;
     let text =
-        format!("{} is paused until `resume-queue`. Publishing, TTLs and length limits go on.", arguments.title());
+        format!("{} is paused until `resume-queue`. Publishing, TTLs and length limits continue.", arguments.title());
     output.print(&json!({ "paused": true }), &text).map(|()| Exit::Done)
 }
 

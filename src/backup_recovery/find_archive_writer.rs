@@ -168,7 +168,7 @@ fn leader(
         health.quorum && health.metadata_leader.as_ref() == Some(&endpoint.member)
     };
     let Some((endpoint, health)) = answers.iter().find(leads) else {
-        return blocked(Reason::QuorumLost, "no broker that responds leads a quorum");
+        return blocked(Reason::QuorumLost, "no reachable broker is a leader with quorum");
     };
     let url = MountedArchive::new(&archive.store, None, Access::Write).url();
     let status = health.archive.as_ref().filter(|it| it.url.trim_end_matches('/') == url.trim_end_matches('/'));

@@ -47,9 +47,9 @@ pub enum NotPrepared {
     )]
     NotNeeded,
     /// A policy may not carry out this plan. `why` is from the plan.
-    #[error("a person has to decide on a forced recovery (make a MessageQueueRecovery, and read its status): {why}")]
+    #[error("a forced recovery needs manual approval (create a MessageQueueRecovery, and read its status): {why}")]
     NeedsApproval { why: String },
-    #[error("the disk of {member} is missing, but not known to be lost: a person has to decide")]
+    #[error("the disk of {member} is missing, but not known to be lost: recovery needs manual approval")]
     UnaccountedDisk { member: String },
     #[error(transparent)]
     Encoding(#[from] serde_json::Error),

@@ -101,7 +101,8 @@ fn accepted(
 }
 
 fn label_problem(key: &str, value: &str) -> Option<&'static str> {
-    let advice = "whose value no label can have: use at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends";
+    let advice = "whose value is not a valid label value: use at most 63 letters, digits, '-', '_' and '.', with a \
+                  letter or digit at both ends";
     key_problem(key).or((!value.is_empty() && !is_name(value)).then_some(advice))
 }
 

@@ -32,7 +32,10 @@ pub fn check(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<Bl
     };
     let (object, other) = by_volume.or_else(by_leaf).or_else(by_ca)?;
     let message = format!(
-        "{object} was made for the cluster {other}, and this is {own}. Its brokers would be twins of that cluster's, so no pod is started. To get the messages here, restore a backup: delete this object and the copied claims and Secrets (labels {}), and apply it again with spec.bootstrap.recovery (docs/restore.md). Or bring the copies back under their former namespace and name",
+        "{object} was made for the cluster {other}, and this is {own}. Its brokers would have the same identities as \
+         that cluster's, so no pod is started. To get the messages here, restore a backup: delete this object and the \
+         copied claims and Secrets (labels {}), and apply it again with spec.bootstrap.recovery (docs/restore.md). Or \
+         bring the copies back under their former namespace and name",
         names.selector_string()
     );
     Some(Blocker { reason: Reason::MadeElsewhere, message })

@@ -452,7 +452,7 @@ impl ObservedCluster {
             (None, _) => Some("is missing"),
             (Some(_), None) => Some("does not hold a certificate and its key"),
             (_, Some(found)) if trusted.is_some_and(|trusted| trusted != found.certificate) => {
-                Some("holds another CA than the one that the brokers trust")
+                Some("holds a different CA from the one that the brokers trust")
             }
             _ => None,
         }

@@ -440,7 +440,8 @@ fn ca_is_lost(mqc: &MessageQueueCluster, observed: &ObservedCluster, blockers: &
     blockers.push(Blocker {
         reason: Reason::CertificatesInvalid,
         message: format!(
-            "Secret {} {why}, and brokers run that trust the former CA: put the Secret back from a backup, or set hibernate: true, wait until no broker runs, and set it to false again; then a new CA is created",
+            "Secret {} {why}, and running brokers trust the former CA: put the Secret back from a backup, or set \
+             hibernate: true, wait until no broker runs, and set it to false again; then a new CA is created",
             mqc.names().ca_secret()
         ),
     });

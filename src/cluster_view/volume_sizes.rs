@@ -170,7 +170,7 @@ pub fn unfinished(names: &Names, number: u32, volume: &VolumeFacts, wanted: &str
         None => (
             Reason::Scaling,
             format!(
-                "its storage has not begun; if it does not soon, `kubectl describe pvc {claim} -n {}` may say why",
+                "the expansion has not begun; if it does not soon, `kubectl describe pvc {claim} -n {}` may say why",
                 names.namespace
             ),
         ),

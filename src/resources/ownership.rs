@@ -49,7 +49,7 @@ pub fn ownership_of(meta: &ObjectMeta, owner: &OwnerReference, labels: &BTreeMap
         wanted.filter(|(key, value)| !has(key, value)).map(|(key, value)| format!("{key}={value}")).collect();
     match missing.is_empty() {
         true => Ownership::Own,
-        false => Ownership::Foreign(format!("it has no controller, and not the labels {}", missing.join(" "))),
+        false => Ownership::Foreign(format!("it has no controller, and lacks the labels {}", missing.join(" "))),
     }
 }
 
@@ -160,7 +160,7 @@ mod tests {
             (controlled("MessageQueueCluster", "q-nodes", "2", true), json!(labels("q")), "q-nodes controls it"),
             (controlled("Application", "shop", "3", false), json!(labels("q")), "ours"),
             (json!([]), json!(labels("q")), "ours"),
-            (json!([]), json!(labels("q-nodes")), "not the labels app.kubernetes.io/instance=q"),
+            (json!([]), json!(labels("q-nodes")), "lacks the labels app.kubernetes.io/instance=q"),
             (json!([]), json!({ "app": "q" }), "app.kubernetes.io/name=holdfast"),
         ];
         for (row, (owners, found, expected)) in table.into_iter().enumerate() {

@@ -310,7 +310,7 @@ impl Source {
         }
         if (&barrier, &manifest) != (&self.barrier, &self.manifest_sha256) {
             return Err(format!(
-                "VolumeSnapshot {name} is of another backup than the others ({barrier}, not {})",
+                "VolumeSnapshot {name} belongs to a different backup than the others ({barrier}, not {})",
                 self.barrier
             ));
         }

@@ -392,7 +392,7 @@ async fn the_cluster_reports_late_failed_and_damaged_backups() {
     let (healthy, verified) = conditions(&world);
     let (status, reason, message) = healthy.expect("a condition");
     assert_eq!((status.as_str(), reason.as_str()), ("False", "BackupDamaged"));
-    assert!(message.contains("segment 7") && message.contains("the one before is nightly-"), "{message}");
+    assert!(message.contains("segment 7") && message.contains("the previous backup is nightly-"), "{message}");
     let (status, reason, message) = verified.expect("a condition");
     assert_eq!((status.as_str(), reason.as_str()), ("False", "BackupDamaged"));
     assert!(message.contains("segment 7"), "{message}");

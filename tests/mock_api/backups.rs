@@ -509,7 +509,7 @@ async fn a_foreign_snapshot_under_an_expected_name_is_left_alone() {
     }));
     let theirs = world.api.get(&path);
     until(&world, BackupPhase::Pending).await;
-    assert!(status(&world).failures[0].contains("not of this backup"), "{:?}", status(&world).failures);
+    assert!(status(&world).failures[0].contains("does not belong to this backup"), "{:?}", status(&world).failures);
     until(&world, BackupPhase::Cutting).await;
     step(&world).await;
     assert_eq!(world.api.get(&path), theirs);

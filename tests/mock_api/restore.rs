@@ -207,7 +207,7 @@ async fn a_new_cluster_waits_for_a_missing_backup_and_names_it() {
             snapshot(world, "nightly-1-0", "b-1", true);
             snapshot(world, "nightly-1-2", "b-1", false);
         }),
-        ("nightly-1-2 is of another backup", |world| snapshot(world, "nightly-1-2", "b-2", true)),
+        ("nightly-1-2 belongs to a different backup", |world| snapshot(world, "nightly-1-2", "b-2", true)),
     ];
     let world = begun(from_backup()).await;
     for (words, change) in table {
@@ -309,7 +309,7 @@ async fn snapshots_of_two_backups_cannot_be_combined() {
     pass(&world).await;
     assert_eq!(world.api.below(JOBS).len(), 0);
     let ready = world.status().condition(ConditionType::Ready).expect("a condition").message.clone();
-    assert!(ready.contains("VolumeSnapshot b is of another backup"), "{ready}");
+    assert!(ready.contains("VolumeSnapshot b belongs to a different backup"), "{ready}");
 }
 
 #[tokio::test]

@@ -293,7 +293,7 @@ async fn a_restore_uses_another_snapshot_if_one_is_damaged() {
     let (reason, message) = cleaned_up(&world).await;
     assert_eq!(
         (reason.as_str(), message.as_str()),
-        ("NotRestorable", "no snapshot has it whole: segment-1 is changed; segment-2 is cut")
+        ("NotRestorable", "no snapshot has an intact copy: segment-1 is changed; segment-2 is cut")
     );
 }
 
@@ -440,7 +440,7 @@ async fn a_restore_that_misses_its_deadline_is_cleaned_up() {
     create(&world, json!({}));
     step(&world).await;
     step(&world).await;
-    end_one(&world, 69, "nothing got on for 300 seconds: connection refused");
+    end_one(&world, 69, "no progress for 300 seconds: connection refused");
     step(&world).await;
     assert_eq!(ready(&world).0, "RestoreBlocked");
     world.seconds.fetch_add(600, Ordering::Relaxed);

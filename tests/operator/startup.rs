@@ -70,7 +70,7 @@ impl Drop for Operator {
 fn the_operator_waits_for_an_api_server_that_refuses_connections() {
     let closed = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address");
     let (mut operator, _kubeconfig) = Operator::start(&format!("http://{closed}"));
-    operator.says(&["ERROR", &closed.to_string(), "cannot be asked", "refused", "check that the API server runs"]);
+    operator.says(&["ERROR", &closed.to_string(), "cannot be queried", "refused", "check that the API server runs"]);
     assert!(operator.still_runs(), "it waits for the API server instead of ending at once");
 }
 

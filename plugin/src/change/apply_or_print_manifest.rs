@@ -60,7 +60,7 @@ pub fn pruned(value: Value, defaults: &Value) -> Value {
 fn of_write(error: kube::Error) -> anyhow::Error {
     match error {
         kube::Error::Api(_) => describe_error(error),
-        _ => anyhow!("{}; it may have been written all the same, so look before you repeat it", describe_error(error)),
+        _ => anyhow!("{}; it may have been written anyway, so check before you retry", describe_error(error)),
     }
 }
 

@@ -79,7 +79,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
             gap.into_iter().for_each(|gap| warn(&gap.warning()));
             if !arguments.yes && !writer.is_dry() {
                 let place = format!("namespace '{}' of {}", connection.namespace, connection.server);
-                confirm(&format!("Make '{name}' in the {place} the primary, for good?"), "--yes").await?;
+                confirm(&format!("Make '{name}' in the {place} the primary, permanently?"), "--yes").await?;
             }
             writer.set(&cluster, fields).await?
         }
@@ -151,12 +151,12 @@ pub(super) fn consequences(how: Promote, cluster: &MessageQueueCluster) -> Strin
             "A switchover loses nothing. It waits for `kubectl holdfast hand-over` at the primary.".to_owned()
         }
         Promote::Failover => format!(
-            "A failover loses what the primary has not stored. The standby has read at least up to {time}.\n\
-             A primary that cannot reach the store serves on: keep clients away from it."
+            "A failover loses what the primary has not stored. The standby has read at least up to {time}.\nA primary \
+             that cannot reach object storage keeps serving: keep clients away from it."
         ),
         Promote::ForcedFailover => format!(
-            "A forced failover loses what the standby has not read. It has read at least up to {time}.\n\
-             The primary is not told, and may serve on: keep clients away from it."
+            "A forced failover loses what the standby has not read. It has read at least up to {time}.\nThe primary \
+             is not told, and may keep serving: keep clients away from it."
         ),
     }];
     if !standby.queues_behind.is_empty() {

@@ -92,7 +92,7 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
     gap.into_iter().for_each(|gap| warn(&gap.warning()));
     let must_ask = !is_approved && arguments.approve.is_none() && !writer.is_dry();
     if must_ask && (!stdin().is_terminal() || output != Output::Text) {
-        let message = format!("{plan}\nNothing is changed yet. To go on, add --approve {hash}");
+        let message = format!("{plan}\nNothing is changed yet. To continue, add --approve {hash}");
         return writer.report(Outcome { exit: Exit::Unfinished, message, ..planned });
     }
     note(&plan);
@@ -175,7 +175,7 @@ pub(super) fn recovering(hash: &str, recovery: &MessageQueueRecovery) -> Stage {
     match status.phase {
         RecoveryPhase::Completed => {
             let look = format!("kubectl holdfast status {cluster} -n {}", recovery.namespace().unwrap_or_default());
-            let mut lines = vec![format!("'{cluster}' has a majority again. `{look}` shows the rest.")];
+            let mut lines = vec![format!("'{cluster}' has quorum again. `{look}` shows the rest.")];
             if status.forecast.is_some_and(|forecast| forecast.loses_metadata) {
                 lines.push(
                     "Check the queues, bindings, policies and users that were changed shortly before the loss.".into(),

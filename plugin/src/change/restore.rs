@@ -192,8 +192,8 @@ fn warn_of_class(arguments: &Arguments, backup: Option<&MessageQueueBackup>, clu
         && former != class
     {
         warn(&format!(
-            "the snapshots are of the storage class '{former}', and the cluster has '{class}'. \
-             If their drivers differ, the restore waits in vain, and needs --storage-class {former}"
+            "the snapshots are of the storage class '{former}', and the cluster has '{class}'. If their drivers \
+             differ, the restore never starts, and needs --storage-class {former}"
         ));
     }
 }
@@ -266,7 +266,7 @@ pub(super) fn spec_like_original(arguments: &Arguments, original: &MessageQueueC
 pub(super) fn spec_from_backup(arguments: &Arguments, backup: &MessageQueueBackup) -> Result<Value> {
     let noted = backup.status.as_ref().and_then(|status| status.cluster.as_ref());
     let noted = noted.with_context(|| format!("the backup '{}' has never begun", backup.name_any()))?;
-    note(&format!("'{}' is gone, so the spec has only what the backup has noted of it.", backup.spec.cluster.name));
+    note(&format!("'{}' is gone, so the spec has only what the backup has recorded.", backup.spec.cluster.name));
     let spec = json!({
         "members": noted.members,
         "image": noted.image,
@@ -329,7 +329,7 @@ pub(super) fn new_cluster_stage(cluster: &MessageQueueCluster) -> Stage {
         return cluster_stage(cluster, &[BackupDamaged, ArchiveDamaged, NotInArchive, WrongKey]);
     };
     let mut lines = vec![format!("The cluster '{}' is restored, and serves.", cluster.name_any())];
-    lines.extend(restore.point_time.as_ref().map(|time| format!("It is as of {time}.")));
+    lines.extend(restore.point_time.as_ref().map(|time| format!("Its recovery point is {time}.")));
     if !restore.left_out.is_empty() {
         lines.push(format!("These queues were not in the backup, and are empty: {}", restore.left_out));
     }

@@ -53,7 +53,7 @@ async fn observed(connection: &Connection, name: Option<&str>) -> Result<Message
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
-    bail!("no operator has looked at the present spec, so nothing was started; one must run, and watch this namespace")
+    bail!("no operator has observed the current spec, so nothing was started; one must run, and watch this namespace")
 }
 
 pub(super) fn stage(cluster: &MessageQueueCluster) -> Stage {

@@ -56,7 +56,7 @@ pub fn ending(observation: &Observation, lasted: Duration) -> Option<(Exit, Stri
         Ok(Stage::Ended(exit, message)) => Some((*exit, message.clone())),
         Ok(Stage::Stuck(exit, message)) if lasted >= STUCK => Some((*exit, message.clone())),
         Ok(Stage::Unseen) if lasted >= SILENCE => {
-            let why = "no operator has taken it up in a minute; one must run, and look after this namespace";
+            let why = "no operator has processed it within a minute; one must run, and watch this namespace";
             Some((Exit::Unfinished, why.into()))
         }
         Err(why) if lasted >= SILENCE => Some((Exit::Unfinished, why.clone())),
@@ -80,7 +80,7 @@ impl Writer<'_> {
 
     pub async fn follow<K: Kind>(self, mut object: K, stage: impl Fn(&K) -> Stage) -> Outcome<K> {
         let mut display = Display::new();
-        let late = format!("still going after {:?}", self.options.timeout);
+        let late = format!("still running after {:?}", self.options.timeout);
         let (exit, message) = tokio::select! {
             biased;
             end = watch(self.connection, &mut object, stage, &mut display) => end,

@@ -74,10 +74,10 @@ impl Plan {
     pub fn text(&self) -> String {
         let Self { cluster, namespace, server, vhost, queue, rate, .. } = self;
         format!(
-            "A drill on the cluster '{cluster}' in the namespace '{namespace}' at {server}:\n\
-             - It sends {rate} messages a second through a new queue, {queue} in vhost '{vhost}', and deletes it at the end.\n\
-             - These pods are {}, each when all replicas have caught up: {}.\n\
-             - Your clients on such a pod lose their connections. While it is away, the cluster may not survive another failure.",
+            "A drill on the cluster '{cluster}' in the namespace '{namespace}' at {server}:\n- It sends {rate} \
+             messages a second through a new queue, {queue} in vhost '{vhost}', and deletes it at the end.\n- These \
+             pods are {}, each when all replicas have caught up: {}.\n- Your clients on such a pod lose their \
+             connections. While it is down, the cluster may not survive another failure.",
             self.method.done(),
             self.pods.join(", "),
         )

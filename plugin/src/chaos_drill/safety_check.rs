@@ -49,7 +49,7 @@ pub fn unsuitable(cluster: &MessageQueueCluster) -> Option<&'static str> {
     let reasons = [
         (cluster.metadata.deletion_timestamp.is_some(), "it is being deleted"),
         (spec.hibernate, "it hibernates: set spec.hibernate to false first"),
-        (spec.paused, "spec.paused is set, so the operator does not look after it"),
+        (spec.paused, "spec.paused is set, so the operator does not manage it"),
         (
             status.condition(ConditionType::Following).is_some(),
             "it is a standby, which serves no clients: run the drill on its primary",
@@ -76,7 +76,7 @@ pub fn not_settled(cluster: &MessageQueueCluster) -> Option<String> {
         None => return Some("the cluster is not Ready".to_owned()),
     }
     let progressing = status.condition(ConditionType::Progressing).filter(|it| it.status == "True");
-    progressing.map(|it| format!("the operator is at work ({}): {}", it.reason, it.message))
+    progressing.map(|it| format!("the operator is changing the cluster ({}): {}", it.reason, it.message))
 }
 
 impl ClusterState {
@@ -114,7 +114,7 @@ impl ClusterState {
         let mut alarms = self.observed.health().flat_map(|(_, health)| &health.alarms);
         let alarm = alarms.find(|alarm| alarm.memory || alarm.disk)?;
         let lacks = if alarm.memory { "memory" } else { "disk space" };
-        Some(format!("{} is low on {lacks}, so publishers wait", alarm.member))
+        Some(format!("{} is low on {lacks}, so publishers are blocked", alarm.member))
     }
 
     /// Only a leader knows which replicas have caught up, and it may have moved between the members' answers.
@@ -140,14 +140,14 @@ impl ClusterState {
         let is_there = |queue: &&Queue| queue.group.is_none() && queue.leader.as_deref() == Some(pod);
         let Queue { name, vhost, .. } = self.queues.iter().find(is_there).filter(|_| !allowed.transient_queues)?;
         Some(format!(
-            "queue '{name}' in vhost '{vhost}' is exclusive or not durable, and would be lost with {pod}: \
-             pass --lose-transient-queues if its clients can bear that"
+            "queue '{name}' in vhost '{vhost}' is exclusive or not durable, and would be lost with {pod}: pass \
+             --lose-transient-queues if its clients can tolerate that"
         ))
     }
 
     fn cannot_return(&self, member: u32) -> Option<String> {
         let pod = self.observed.members.get(&member)?.pod.as_ref().filter(|pod| pod.node_going)?;
-        Some(format!("the node of {} is cordoned, so the pod may find no node again", pod.name))
+        Some(format!("the node of {} is cordoned, so the pod may not be rescheduled", pod.name))
     }
 }
 

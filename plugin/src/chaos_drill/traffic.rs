@@ -197,7 +197,8 @@ pub fn limits_of_policies(queues: &[Queue], plan: &Plan) -> Option<String> {
     let keys: Vec<&str> = policy.keys().map(String::as_str).filter(takes).collect();
     (!keys.is_empty()).then(|| {
         format!(
-            "a policy gives the drill's queue {}, and messages that it takes away count as lost; --vhost chooses another virtual host",
+            "a policy gives the drill's queue {}, and messages that it removes count as lost; --vhost chooses another \
+             virtual host",
             keys.join(", ")
         )
     })

@@ -196,7 +196,7 @@ fn problems(facts: &Facts, status: &MessageQueueClusterStatus, members: &[Member
         found.push(Finding::new("OperatorAbsent", ABSENT));
     }
     if status.condition(Ready).is_none() || status.observed_generation < facts.cluster.metadata.generation {
-        found.push(Finding::new("NotObserved", "the operator has not looked at the present spec"));
+        found.push(Finding::new("NotObserved", "the operator has not observed the current spec"));
     }
     let bad = [
         (Stalled, "True"),
@@ -234,7 +234,7 @@ fn problems(facts: &Facts, status: &MessageQueueClusterStatus, members: &[Member
             if found.iter().all(|it| it.reason != reason) {
                 found.push(Finding::new(
                     reason,
-                    format!("publishers wait, because {} is short of {what}", alarm.member),
+                    format!("publishers are blocked, because {} is low on {what}", alarm.member),
                 ));
             }
         }

@@ -212,7 +212,7 @@ fn each_problem_is_named_and_decides_the_verdict() {
         (
             |it| leader(it).health.alarms.push(Alarm { member: PODS[1].into(), disk: true, ..Alarm::default() }),
             false,
-            "DiskAlarm: publishers wait, because orders-1-0 is short of disk",
+            "DiskAlarm: publishers are blocked, because orders-1-0 is low on disk",
         ),
         (
             |it| add(it, condition("Paused", "True", "Paused", "it is")),

@@ -164,7 +164,7 @@ async fn take_barrier(
         }
     };
     if members.is_empty() {
-        return Ok(failed(Reason::BarrierFailed, "no member holds anything complete".into()));
+        return Ok(failed(Reason::BarrierFailed, "no member has a complete hold".into()));
     }
     let snapshots = plan::snapshots(backup, cluster, &members);
     Ok(Found::Barrier(Box::new(cut), snapshots))
@@ -205,7 +205,8 @@ async fn cut(
             Err(kube::Error::Api(status)) if status.code == 409 => {
                 let there = api.get_opt(name).await.doing(|| format!("cannot read VolumeSnapshot {name}"))?;
                 if there.is_some_and(|there| there.labels().get(BACKUP_UID_LABEL) != backup.uid().as_ref()) {
-                    let message = format!("there is a VolumeSnapshot {name} already, which is not of this backup");
+                    let message =
+                        format!("there is a VolumeSnapshot {name} already, which does not belong to this backup");
                     return Ok(failed(Reason::SnapshotFailed, message));
                 }
             }

@@ -130,7 +130,7 @@ fn pending(
 ) -> (BackupStep, Duration) {
     if let Some(at) = backup.next_attempt_at(now) {
         let why = status.failures.first().map(String::as_str).unwrap_or_default();
-        let message = format!("the next try begins at {at}; {why}");
+        let message = format!("the next attempt begins at {at}; {why}");
         // The next pass comes after [`INITIAL_BACKOFF`] at the latest, since somebody may change the clock.
         return (
             BackupStep::Wait(Blocker { reason: Reason::BackupRetried, message }),
@@ -216,9 +216,11 @@ pub fn state_of(snapshot: &SnapshotStatus) -> String {
     let so_far = match (&snapshot.error, &snapshot.creation_time) {
         (Some(error), _) if !is_of_storage(error) => error.clone(),
         (Some(error), None) => format!("the storage says: {error}"),
-        (Some(error), Some(at)) => format!("cut at {at}, but not ready to use yet; the storage says: {error}"),
-        (None, None) => "the storage has not cut it yet; see the logs of the CSI driver and of csi-snapshotter".into(),
-        (None, Some(at)) => format!("cut at {at}, but not ready to use yet"),
+        (Some(error), Some(at)) => format!("taken at {at}, but not ready to use yet; the storage says: {error}"),
+        (None, None) => {
+            "the storage has not taken it yet; see the logs of the CSI driver and of csi-snapshotter".into()
+        }
+        (None, Some(at)) => format!("taken at {at}, but not ready to use yet"),
     };
     format!("VolumeSnapshot {} of {}: {so_far}", snapshot.name, snapshot.member)
 }

@@ -118,7 +118,8 @@ impl Classes {
         (drivers.len() > 1).then(|| Blocker {
             reason: Reason::Scaling,
             message: format!(
-                "the cluster's volumes are of the drivers {}, whose snapshots cannot be restored together: wait until all members have the class of storage.storageClassName, or use method Archive",
+                "the cluster's volumes use the drivers {}, whose snapshots cannot be restored together: wait until \
+                 all members have the class of storage.storageClassName, or use method Archive",
                 drivers.join(" and ")
             ),
         })
@@ -159,7 +160,7 @@ impl Classes {
                     "there is no VolumeSnapshotClass {name}: create it, or name another one in volumeSnapshot.className"
                 )),
                 (Some(class), Some(driver)) if class.driver != *driver => missing(format!(
-                    "VolumeSnapshotClass {name} is of the driver {}, but the cluster's volumes are of {driver}: {}",
+                    "VolumeSnapshotClass {name} uses the driver {}, but the cluster's volumes use {driver}: {}",
                     class.driver,
                     match fitting.is_empty() {
                         true => "create a class of that driver, and name it in volumeSnapshot.className".to_owned(),
@@ -176,7 +177,7 @@ impl Classes {
             ([first, ..], _, Some(_)) => Ok(Some(first.name.clone())),
             ([], [only], Some(_)) => Ok(Some(only.name.clone())),
             ([], [], Some(driver)) => missing(format!(
-                "no VolumeSnapshotClass is of the driver {driver}, of which the cluster's volumes are: create one"
+                "no VolumeSnapshotClass uses {driver}, the driver of the cluster's volumes: create one"
             )),
             _ => missing(format!(
                 "no VolumeSnapshotClass is the default (annotation {DEFAULT_ANNOTATION}): name {} in volumeSnapshot.className",
@@ -200,10 +201,10 @@ mod tests {
             ("a=x* b=y*", Some("y"), None, Ok(None)),
             ("a=x* b=y", Some("y"), None, Ok(Some("b"))),
             ("a=x* b=y* c=y*", Some("y"), None, Ok(Some("b"))),
-            ("a=x*", Some("y"), None, Err("of the driver y, of which the cluster's volumes are: create one")),
+            ("a=x*", Some("y"), None, Err("uses y, the driver of the cluster's volumes: create one")),
             ("a=x* b=y c=y", Some("y"), None, Err("name b or c in volumeSnapshot.className")),
             ("a=x* b=y", Some("y"), Some("b"), Ok(Some("b"))),
-            ("a=x* b=y", Some("y"), Some("a"), Err("is of the driver x, but the cluster's volumes are of y: name b")),
+            ("a=x* b=y", Some("y"), Some("a"), Err("uses the driver x, but the cluster's volumes use y: name b")),
             ("a=x*", Some("y"), Some("a"), Err("create a class of that driver")),
             ("a=x*", Some("x"), Some("b"), Err("there is no VolumeSnapshotClass b")),
             ("a=x b=y", None, None, Err("name a or b in volumeSnapshot.className")),

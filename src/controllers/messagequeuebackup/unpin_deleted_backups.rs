@@ -43,7 +43,7 @@ pub async fn release(ctx: &Context, mqc: &MessageQueueCluster, endpoints: &[&End
         Ok(found) => found.iter().filter_map(ResourceExt::uid).collect(),
         Err(error) => {
             let (namespace, cluster) = (mqc.namespace_or_default(), mqc.name_any());
-            return tracing::info!(namespace, cluster, %error, "cannot list backups to find holds that nobody needs");
+            return tracing::info!(namespace, cluster, %error, "cannot list backups to find orphaned holds");
         }
     };
     for (endpoint, id) in held.iter().filter(|(_, id)| backup_of(id).is_some_and(|uid| !there.contains(uid))) {

@@ -109,7 +109,7 @@ async fn carry_out(
             tracing::info!(backup = name, %error, "cannot release a replaced backup at once");
         }
         let why = match why {
-            DeletionCause::Surplus => "no rule of retention keeps it",
+            DeletionCause::Surplus => "no retention rule keeps it",
             DeletionCause::Failed => "it failed or is damaged, and there are newer ones like it",
             DeletionCause::Released => "the bucket no longer keeps it",
             DeletionCause::Replaced => "it was still being made when the next one was due",

@@ -91,7 +91,8 @@ fn health(observed: &ObservedSchedule, status: &mut MessageQueueBackupScheduleSt
 fn damaged(observed: &ObservedSchedule, last: &BackupMention, backup: &BackupFacts) -> ConditionState {
     let others = observed.backups.iter().filter(|b| b.phase == BackupPhase::Completed && !b.is_damaged());
     let good = others.filter_map(|b| Some((b.completed?, &b.name))).max();
-    let good = good.map_or("there is no other".to_owned(), |(at, name)| format!("the one before is {name} of {at}"));
+    let good =
+        good.map_or("there is no other".to_owned(), |(at, name)| format!("the previous backup is {name} of {at}"));
     let told = backup.verification.as_ref().and_then(|verification| verification.message.as_deref());
     let message = format!("{} is damaged: {}; {good}", last.name, told.unwrap_or("see its status"));
     ConditionState::new(ConditionStatus::False, Reason::BackupDamaged, message)
@@ -102,8 +103,9 @@ fn damaged(observed: &ObservedSchedule, last: &BackupMention, backup: &BackupFac
 fn partial(observed: &ObservedSchedule, last: &BackupMention, backup: &BackupFacts) -> ConditionState {
     let good = observed.backups.iter().filter(|b| b.phase == BackupPhase::Completed && !b.is_damaged());
     let whole = good.filter(|b| b.left_out.is_empty()).filter_map(|b| Some((b.completed?, &b.name))).max();
-    let whole =
-        whole.map_or("no backup has them all".to_owned(), |(at, name)| format!("the last with all is {name} of {at}"));
+    let whole = whole.map_or("no backup has them all".to_owned(), |(at, name)| {
+        format!("the last backup with all queues is {name} of {at}")
+    });
     let message = format!("{} lacks queues that had no quorum: {}; {whole}", last.name, backup.left_out);
     ConditionState::new(ConditionStatus::False, Reason::BackupPartial, message)
 }

@@ -309,11 +309,16 @@ async fn call_brokers(
                 outcome.did(Reason::Scaling, format!("queues without a policy get {}", counted(factor, "replica")));
             }
             Err(error @ (AdminError::NoAnswer { .. } | AdminError::Refused { status: 500.., .. })) => {
-                outcome.hold(Reason::Scaling, format!("queues are to have {}: {error}", counted(factor, "replica")));
+                outcome
+                    .hold(Reason::Scaling, format!("cannot change queues to {}: {error}", counted(factor, "replica")));
             }
             Err(error) => outcome.hold(
                 Reason::FactorFixedAtFounding,
-                format!("queues are to have {}, which brokers of an earlier version cannot change: {error}; set image or version to the present one", counted(factor, "replica")),
+                format!(
+                    "queues should have {}, which brokers of an earlier version cannot change: {error}; set image or \
+                     version to the current one",
+                    counted(factor, "replica")
+                ),
             ),
         }
     }

@@ -76,15 +76,15 @@ fn describe(cluster: &ValidatedCluster, recovery: &Recovery, plan: &RecoveryPlan
     let intact: Vec<String> = recovery.intact.iter().map(|number| cluster.names.pod(*number)).collect();
     let losing: Vec<String> = plan.may_have_lost().map(|(queue, since)| format!("{queue}{}", after(since))).collect();
     let lost = match losing.len() {
-        0 => "No queue has lost what was confirmed.".to_owned(),
+        0 => "No queue has lost confirmed messages.".to_owned(),
         count => {
             let more = if count > NAMED { format!(" and {} more", count - NAMED) } else { String::new() };
             let named = losing.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
-            format!("What was confirmed may be lost in {}: {named}{more}.", counted(count, "queue"))
+            format!("Confirmed messages may be lost in {}: {named}{more}.", counted(count, "queue"))
         }
     };
     let metadata = match plan.may_have_lost_metadata() {
-        true => " Bindings and policies of the last moments before may be lost.",
+        true => " Recent changes to bindings and policies may be lost.",
         false => "",
     };
     format!(

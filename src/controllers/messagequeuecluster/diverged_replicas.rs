@@ -24,7 +24,8 @@ pub fn found(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<B
             "The other replicas of {stopped} have no quorum, so discard nothing. Start all members; if they run, continue with one history: kubectl holdfast recover {name} -n {namespace}"
         ),
         None => format!(
-            "To give those messages up and restore redundancy: kubectl exec -n {namespace} {first} -- holdfast-broker discard-diverged"
+            "To discard those messages and restore redundancy: kubectl exec -n {namespace} {first} -- holdfast-broker \
+             discard-diverged"
         ),
     };
     let message = format!(

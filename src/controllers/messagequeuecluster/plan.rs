@@ -209,7 +209,7 @@ pub fn plan(
     });
     // No member can be chosen to leave before the brokers know the new number of replicas.
     if let Some(factor) = set_factor.filter(|_| cluster.members.len() > mqc.spec.members.max(1) as usize) {
-        let message = format!("members are to leave once the brokers know the new number of replicas ({factor})");
+        let message = format!("members will leave once the brokers know the new number of replicas ({factor})");
         held.push(Blocker { reason: Reason::Scaling, message });
     }
     let former_users = if bootstrapped { default_user::former(&status, observed) } else { FormerUsers::default() };

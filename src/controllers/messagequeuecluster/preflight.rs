@@ -122,7 +122,7 @@ async fn check(
     Some(match result.err()? {
         PreflightError::Refused(why) => Blocker {
             reason: Reason::PreflightFailed,
-            message: format!("{name} {what}, since {why:.1000}. Remove the cause, or take the change back"),
+            message: format!("{name} {what}, since {why:.1000}. Remove the cause, or revert the change"),
         },
         PreflightError::Api(error) => Blocker {
             reason: Reason::RemovalHeld,

@@ -598,7 +598,7 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
     let last = |status: &MessageQueueClusterStatus| status.failovers.clone().unwrap_or_default();
     let (old, new) = (last(before), last(after));
     if let (true, Some(ms)) = (new.last_at.is_some() && old.last_at != new.last_at, new.last_duration_ms) {
-        let note = format!("a new leader took over {ms} ms after the last sign of the old one");
+        let note = format!("a new leader took over {ms} ms after the last contact with the old one");
         events.push(event(EventType::Normal, &Reason::FailedOver.to_string(), &note));
     }
     events

@@ -44,7 +44,7 @@ impl StepReport {
         let forecast = status.forecast.clone().unwrap_or_default();
         let hash = status.plan_hash.as_deref().unwrap_or_default();
         let lost = match forecast.losing {
-            0 => "no queue loses what was confirmed".to_owned(),
+            0 => "no queue loses confirmed messages".to_owned(),
             losing => format!("{losing} of {} may lose messages (status.forecast)", counted(forecast.queues, "queue")),
         };
         let unlisted = match forecast.unlisted {

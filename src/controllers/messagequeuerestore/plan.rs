@@ -243,7 +243,7 @@ fn restoring(
 fn ended(restore: &MessageQueueRestore, observed: &ObservedRestore) -> Option<Blocker> {
     let because = |reason, message| Some(Blocker { reason, message });
     if restore.metadata.deletion_timestamp.is_some() {
-        return because(Reason::RestoreDeleted, "it was deleted before all was there".into());
+        return because(Reason::RestoreDeleted, "it was deleted before it was complete".into());
     }
     if observed.cluster.is_none() {
         return because(Reason::ClusterMissing, format!("cluster {} was deleted meanwhile", restore.spec.cluster.name));
@@ -310,7 +310,7 @@ fn instead(observed: &ObservedRestore, readings: Vec<SnapshotReading>) -> Restor
         let mut said: Vec<&str> = useless.iter().filter_map(|reading| reading.error.as_deref()).collect();
         said.sort_unstable();
         said.dedup();
-        let message = format!("no snapshot has it whole: {}", said.join("; "));
+        let message = format!("no snapshot has an intact copy: {}", said.join("; "));
         return RestoreStep::GiveUp(Blocker { reason: Reason::NotRestorable, message });
     }
     RestoreStep::Choose(chosen.into_iter().chain(useless).collect())

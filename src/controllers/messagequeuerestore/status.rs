@@ -244,7 +244,7 @@ pub fn done(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus) -
 fn point(reading: &ArchiveReading) -> Option<String> {
     let mut text = format!(", as of {} (point {})", reading.point_time.as_ref()?, reading.point?);
     if let Some(seconds) = reading.short_seconds.filter(|seconds| *seconds > 0) {
-        text.push_str(&format!(", {seconds} s before the time asked for"));
+        text.push_str(&format!(", {seconds} s before the requested time"));
     }
     let behind = LeftOut { queues: reading.queues_behind.clone(), count: reading.queues_behind_count.unwrap_or(0) };
     if !behind.is_empty() {

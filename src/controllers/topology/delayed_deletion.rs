@@ -279,7 +279,7 @@ impl<'a> Batch<'a> {
             } else if let Some(queue) =
                 uncounted.or_else(|| parts.iter().find_map(|it| possibly_needed.get(it).copied()))
             {
-                DeletionDecision::Wait(format!("{queue} does not say whether it holds messages"))
+                DeletionDecision::Wait(format!("{queue} does not report whether it holds messages"))
             } else if parts.iter().any(|part| in_use.contains_key(part)) && self.may_renew(object) {
                 DeletionDecision::Postpone
             } else {

@@ -107,7 +107,7 @@ impl Availability {
         };
         match not_primary(&object).map(|why| why.reason) {
             Some(Reason::Standby) => return dormant(Reason::Standby, "is a standby until it is promoted"),
-            Some(reason) => return dormant(reason, "leaves its clients to a standby"),
+            Some(reason) => return dormant(reason, "is handed over to a standby"),
             None if object.spec.hibernate => return dormant(Reason::Hibernated, "is hibernated"),
             None if object.spec.paused => return dormant(Reason::Paused, "is paused"),
             None if !status.is(ConditionType::Available) => return down(Reason::ClusterNotAvailable, "does not serve"),
@@ -206,7 +206,7 @@ impl Cluster {
 
     /// The first release has no management API.
     pub async fn too_old_for_all(&self, ctx: &Context) -> Option<Blocker> {
-        let too_old = self.too_old_for("the kinds of topology")?;
+        let too_old = self.too_old_for("topology resources")?;
         matches!(self.get(ctx, "/api/whoami").await, Err(AdminError::Refused { status: 404, .. })).then_some(too_old)
     }
 }

@@ -231,7 +231,7 @@ impl Rules<'_> {
         let (team, source) = (team_of(self.cluster, object), object.broker_object.source());
         let is_user = matches!(source, Source::Login { .. });
         if operator_users::is_reserved(user) {
-            return Some(format!("the name {user:?} is kept for the operator's own users: choose another"));
+            return Some(format!("the name {user:?} is reserved for the operator's own users: choose another"));
         }
         let has_password = matches!(source, Source::Login { service_account: None, .. });
         if has_password && user.starts_with(SERVICE_ACCOUNT) && !self.has_user(object, user) {
@@ -258,7 +258,7 @@ impl Rules<'_> {
             let other =
                 namespace_in(user).filter(|it| is_user && team.is_some_and(|team| team != *it) && self.counts(it));
             return other
-                .map(|it| format!("names that begin with \"{it}.\" are kept for namespace {it}: choose another"));
+                .map(|it| format!("names that begin with \"{it}.\" are reserved for namespace {it}: choose another"));
         };
         match (owner(&row), team) {
             (owner, team) if owner == team => None,

@@ -103,7 +103,7 @@ impl Pass<'_> {
         let secret = found.doing(|| format!("cannot read Secret {name}"))?.map(|it| lean(it, object));
         let data = secret.as_ref().and_then(|secret| secret.data.as_ref());
         if data.into_iter().flatten().map(|(key, value)| key.len() + value.0.len()).sum::<usize>() > MAX_BYTES {
-            let message = format!("Secret {name} holds more than {} KiB: use one of its own", MAX_BYTES >> 10);
+            let message = format!("Secret {name} holds more than {} KiB: use a dedicated Secret", MAX_BYTES >> 10);
             return Err(Interruption::stalled(Reason::SecretUnusable, message));
         }
         let has_changed = known.is_some_and(|known| known.secret.as_ref().and_then(|it| it.data.as_ref()) != data);

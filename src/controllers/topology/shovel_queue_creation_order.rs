@@ -123,7 +123,8 @@ pub(super) async fn replace(
     }
     closed.reopen(pass.ctx, cluster).await;
     if matches!(done, Ok(true)) {
-        let note = format!("{key} was declared by a shovel and empty, and is declared again as this object says");
+        let note =
+            format!("{key} was declared by a shovel and is empty, and is declared again as this object specifies");
         pass.publish_event(object, EventType::Normal, Reason::Adopted, &note).await;
     }
     done

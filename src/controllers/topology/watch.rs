@@ -96,7 +96,7 @@ impl WatchState {
                 let before = all.remove(&key);
                 let read = TopologyResource::new(&KINDS[kind], object).inspect_err(|error| {
                     let (kind, namespace, name) = ((KINDS[kind].resource)().kind, &key.1, &key.2);
-                    tracing::warn!(kind, namespace, name, %error, "the object is left alone: cannot read its spec");
+                    tracing::warn!(kind, namespace, name, %error, "the object is skipped: cannot read its spec");
                 });
                 let now = read.ok().map(Arc::new);
                 all.extend(now.clone().map(|now| (key, now)));

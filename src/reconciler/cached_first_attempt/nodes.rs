@@ -237,7 +237,9 @@ pub async fn watch(ctx: &Context) {
         let pause = match ended {
             Err(InitialListFailed(kube::Error::Api(status))) if status.code == 403 => RETRY_FORBIDDEN_AFTER,
             Err(WatchStartFailed(kube::Error::Api(status))) if status.code == 403 => {
-                tracing::info!("nodes are read in every pass: to save these requests, let the operator watch nodes");
+                tracing::info!(
+                    "nodes are read in every reconciliation: to save these requests, let the operator watch nodes"
+                );
                 RETRY_FORBIDDEN_AFTER
             }
             Err(error) => {

@@ -162,7 +162,7 @@ async fn rejection(ctx: &Context, job: &Job, pods: &[&Pod], now: Timestamp) -> O
         let said = if has_ended { None } else { last_event(ctx, &namespace, &job.uid()?, "FailedCreate").await };
         return Some(match said {
             Some(said) => format!("it has no pod: {said}"),
-            None => format!("it has no pod; this says why: kubectl describe job {name} --namespace {namespace}"),
+            None => format!("it has no pod; for the cause, run: kubectl describe job {name} --namespace {namespace}"),
         });
     }
     let lacks_claim = |pod: &&&Pod| pod_problem(pod).is_some_and(|why| why.contains("ephemeral volume controller"));
@@ -234,7 +234,8 @@ fn no_volume(pod: &Pod, now: Timestamp) -> Option<String> {
     (!has_sandbox && containers(pod).all(|container| start_blocker(container).is_none())).then(|| {
         let (name, namespace) = (pod.name_any(), pod.namespace().unwrap_or_default());
         format!(
-            "its volume could not be attached or mounted within {} minutes; this says why: kubectl describe pod {name} --namespace {namespace}",
+            "its volume could not be attached or mounted within {} minutes; for the cause, run: kubectl describe pod \
+             {name} --namespace {namespace}",
             VOLUME_TIMEOUT.as_secs() / 60
         )
     })

@@ -194,7 +194,7 @@ async fn a_switchover_waits_for_the_hand_over() {
     assert_is(&world, ConditionType::Ready, "True AllMembersReady");
     assert_eq!((world.bootstraps(), restarts(&world)), (0, 0));
     assert!(world.status().condition(ConditionType::Following).is_none());
-    let told = format!("the standby is the primary now (Switchover), and goes on from point 41 of {POINT_TIME}");
+    let told = format!("the standby is the primary now (Switchover), and continues from point 41 of {POINT_TIME}");
     assert!(world.api.notes().contains(&told), "{:#?}", world.api.notes());
 }
 
@@ -205,7 +205,7 @@ async fn a_failover_that_waits_for_the_store_can_be_withdrawn_or_forced() {
     store_is_away();
     world.set_spec("standby", standby("Failover"));
     run(&world, 4).await;
-    assert!(world.message(ConditionType::Ready).contains("ForcedFailover goes on without object storage"));
+    assert!(world.message(ConditionType::Ready).contains("ForcedFailover continues without object storage"));
     assert_eq!(calls(&world, "apply_source"), 1);
     world.set_spec("standby", standby("Never"));
     run(&world, 2).await;

@@ -73,7 +73,7 @@ async fn a_backup_says_what_its_cluster_lacks_for_an_archive() {
         (|world| stand_aside(world, "HandedOver"), "HandedOver", "spec.archive.handOver", false),
         (|world| set_features(world, &[]), "BrokerTooOld", "spec.version", false),
         (|world| world.set_spec("hibernate", json!(true)), "Hibernated", "spec.hibernate", false),
-        (|world| world.brokers.silence("demo-0-0"), "QuorumLost", "leads a quorum", false),
+        (|world| world.brokers.silence("demo-0-0"), "QuorumLost", "is a leader with quorum", false),
         (|world| world.set_spec("archive", json!({ "store": store("s3://new") })), "RollingOut", "spec.archive", false),
     ];
     for (change, expected, part, fails) in table {

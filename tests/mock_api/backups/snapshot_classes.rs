@@ -13,7 +13,7 @@ async fn snapshots_get_a_class_of_their_volumes_driver_not_the_default() {
     create(&world, "first", json!({}));
     step(&world).await;
     let message = |world: &World| status(world).conditions[0].message.clone();
-    assert!(message(&world).contains("no VolumeSnapshotClass is of the driver y"), "{}", message(&world));
+    assert!(message(&world).contains("no VolumeSnapshotClass uses y"), "{}", message(&world));
     world.api.put(&CLASS.replace("fast", "other"), json!({
         "apiVersion": "snapshot.storage.k8s.io/v1", "kind": "VolumeSnapshotClass", "driver": "y", "deletionPolicy": "Delete",
         "metadata": { "name": "other" },
@@ -77,7 +77,7 @@ async fn the_plugin_is_told_of_volumes_without_snapshots() {
     create(&world, "first", json!({}));
     let table = [
         ("kubernetes.io/no-provisioner", 0, "no CSI driver"),
-        ("rancher.io/local-path", 0, "no VolumeSnapshotClass is of the driver rancher.io/local-path"),
+        ("rancher.io/local-path", 0, "no VolumeSnapshotClass uses rancher.io/local-path"),
         ("x", 1, "knows no VolumeSnapshots"),
         ("x", 0, "no doubt"),
     ];
@@ -111,7 +111,7 @@ async fn a_volume_without_a_snapshot_class_is_avoided_unless_all_members_are_ask
         if members == "All" {
             step(&world).await;
             let said = status(&world).conditions[0].message.clone();
-            assert!(said.contains("no VolumeSnapshotClass is of the driver y"), "{said}");
+            assert!(said.contains("no VolumeSnapshotClass uses y"), "{said}");
             continue;
         }
         until(&world, BackupPhase::Cutting).await;

@@ -57,7 +57,7 @@ async fn a_repeated_job_reads_the_same_archive_and_its_result_is_recorded() {
     let archive = status(&world).archive.expect("an archive");
     assert_eq!((archive.point, archive.short_seconds, status(&world).messages), (Some(77), Some(7), Some(700)));
     let said = ready(&world).1;
-    let point = "700 messages, as of 2026-12-24T09:41:00Z (point 77), 7 s before the time asked for";
+    let point = "700 messages, as of 2026-12-24T09:41:00Z (point 77), 7 s before the requested time";
     assert!(said.contains(point) && said.ends_with("//orders"), "{said}");
     step(&world).await;
     assert!(jobs(&world).is_empty() && !restore(&world).expect("the restore").is_kept());

@@ -204,7 +204,7 @@ async fn what_a_released_broker_lacks_is_stalled_by_name() {
     site.expect("Binding shop/x-q", "Ready", "");
     site.brokers.refuse("GET /api/whoami", refusal(404, ""));
     site.follow().await;
-    site.expect("Queue shop/q", "Stalled BrokerTooOld", "the kinds of topology");
+    site.expect("Queue shop/q", "Stalled BrokerTooOld", "topology resources");
 }
 
 #[tokio::test]

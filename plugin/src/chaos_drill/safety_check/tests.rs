@@ -93,7 +93,7 @@ fn a_pod_goes_only_if_the_cluster_is_at_rest_and_no_queue_needs_it() {
         ),
         (
             |state| state.cluster = cluster(json!({}), &[condition("Ready", "True"), condition("Progressing", "True")]),
-            "passing: the operator is at work",
+            "passing: the operator is changing the cluster",
         ),
         (|state| state.cluster.spec.hibernate = true, "lasting: it hibernates"),
         (|state| state.queues.push(queue("holdfast-drill-x", Some(3), "mq-1-0")), "lasting: another drill runs"),

@@ -228,9 +228,13 @@ fn majority_lost(
     let silent = names(&mut joined.iter().filter(|n| health(n).is_none()));
     let intact = names(&mut joined.iter().filter(|n| health(n).is_some_and(|h| !is_blank(h))));
     let advice = match (silent.is_empty(), intact.is_empty()) {
-        (false, _) => format!("Delete nothing: {silent} may still have them, and does not respond; bring it up first. If the other volumes are gone for good, a MessageQueueRecovery then goes on from what is left (docs/disaster-recovery.md)"),
+        (false, _) => format!("Delete nothing: {silent} may still have them, and does not respond; bring it up \
+                               first. If the other volumes are permanently lost, a MessageQueueRecovery then \
+                               continues from what is left (docs/disaster-recovery.md)"),
         (true, false) => format!(
-            "Delete nothing: {intact} still has what was on its disk. Put the other volumes back; if they are gone for good, a forced recovery goes on from what is left: create a MessageQueueRecovery, and approve its plan (docs/disaster-recovery.md)"
+            "Delete nothing: {intact} still has its data. Put the other volumes back; if they are permanently lost, a \
+             forced recovery continues from what is left: create a MessageQueueRecovery, and approve its plan \
+             (docs/disaster-recovery.md)"
         ),
         (true, true) => "Put the volumes back, or delete this object and its volumes to start from scratch, empty or from a backup (spec.bootstrap.recovery). A MessageQueueRecovery needs at least one of the former disks".into(),
     };

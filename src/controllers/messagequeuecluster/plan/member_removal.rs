@@ -218,7 +218,8 @@ fn next_step(
             Some(why) => {
                 let all = cluster.members.len();
                 let message = format!(
-                    "{name} is to leave the cluster, and stays for now: {why}. It leaves automatically once that is over; to keep it, set members to {all}"
+                    "{name} is to leave the cluster, but stays for now: {why}. It leaves automatically once that is \
+                     resolved; to keep it, set members to {all}"
                 );
                 (None, said(message))
             }
@@ -311,7 +312,7 @@ pub fn pod_without_replicas(
         member: number,
         pod: pod.name.clone(),
         uid: pod.uid.clone(),
-        cause: "its replicas have moved, and its clients are to connect to other members".into(),
+        cause: "its replicas have moved, and its clients have to connect to other members".into(),
         broken: false,
         failed: false,
         at_once: true,

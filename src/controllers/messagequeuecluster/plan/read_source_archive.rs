@@ -63,12 +63,12 @@ impl<'a> Reader<'a> {
         let (reason, said, advice) = match self.progress.trouble? {
             SourceProblem::StoreUnreachable => (Reason::StoreUnreachable, "object storage does not respond", ""),
             SourceProblem::StoreRefuses => (Reason::StoreRefuses, "object storage rejects requests", ""),
-            SourceProblem::WrongKey => (Reason::WrongKey, "no key opens the archive", ""),
+            SourceProblem::WrongKey => (Reason::WrongKey, "no key decrypts the archive", ""),
             SourceProblem::ArchiveDamaged => (Reason::ArchiveDamaged, "the archive is damaged", ""),
             SourceProblem::NeedsUpgrade => {
                 (Reason::NeedsUpgrade, "the archive is too new", "; set image or version to that of its writer")
             }
-            SourceProblem::NotThere => (Reason::NotInArchive, "the archive does not have it", ""),
+            SourceProblem::NotThere => (Reason::NotInArchive, "the archive does not have the requested point", ""),
             SourceProblem::NeedsAllowPartial => {
                 (Reason::NeedsAllowPartial, "the point is not exact", "; to accept that, set allowPartial in the spec")
             }
@@ -80,7 +80,7 @@ impl<'a> Reader<'a> {
                 "its own archive is unusable",
                 "; unless its bucket is down, check spec.archive",
             ),
-            SourceProblem::DiskTrouble | SourceProblem::Unknown => (Reason::RestoreBlocked, "it cannot go on", ""),
+            SourceProblem::DiskTrouble | SourceProblem::Unknown => (Reason::RestoreBlocked, "it cannot continue", ""),
         };
         let said = self.progress.message.as_deref().unwrap_or(said);
         let said = match reason {

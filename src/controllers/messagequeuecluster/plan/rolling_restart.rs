@@ -245,7 +245,7 @@ fn misplaced(candidate: &RestartCandidate<'_>) -> Option<PodRemoval> {
         member: candidate.number,
         pod: pod.name.clone(),
         uid: pod.uid.clone(),
-        cause: "it found no node, and may run elsewhere now".into(),
+        cause: "it was unschedulable, and may run elsewhere now".into(),
         broken: true,
         failed: false,
         at_once: false,

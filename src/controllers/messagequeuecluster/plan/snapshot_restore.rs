@@ -19,7 +19,8 @@ use crate::{
 };
 
 /// Advice if no volume can be made from a snapshot.
-const WITHOUT_VOLUME: &str = "; the cluster begins without this snapshot if the others hold all of its data; otherwise correct what hinders the volume, or name another backup in bootstrap.recovery";
+const WITHOUT_VOLUME: &str = "; the cluster begins without this snapshot if the others hold all of its data; \
+                              otherwise fix the volume, or name another backup in bootstrap.recovery";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
@@ -217,7 +218,7 @@ fn state(
         return Blocker { reason: Reason::BackupDamaged, message: format!("the received backup is unusable: {why}") };
     }
     if let (RestoreState::Complete, Some(why)) = (&progress.state, &progress.error) {
-        return blocked(format!("the founder could not begin with the received backup, and is asked again: {why}"));
+        return blocked(format!("the first member could not bootstrap from the received backup, and retries: {why}"));
     }
     let receives = matches!(progress.state, RestoreState::None | RestoreState::Receiving);
     if let (true, Some(damaged)) = (receives, no_copy_left(facts, loaders, damage)) {

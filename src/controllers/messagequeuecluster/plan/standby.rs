@@ -92,9 +92,10 @@ pub fn standby(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed: 
             };
             let problem = reader.blocker().filter(|it| progress.promotion == asked && hinders(it));
             let problem = problem.map(|it| match (it.reason, promote) {
-                (Reason::StoreUnreachable | Reason::StoreRefuses, Promote::Failover) => {
-                    Blocker { message: format!("{}; ForcedFailover goes on without object storage", it.message), ..it }
-                }
+                (Reason::StoreUnreachable | Reason::StoreRefuses, Promote::Failover) => Blocker {
+                    message: format!("{}; ForcedFailover continues without object storage", it.message),
+                    ..it
+                },
                 _ => it,
             });
             let state = problem.or(said(Reason::Promoting, format!("{name} bootstraps the cluster ({promote:?})")));

@@ -223,8 +223,10 @@ pub fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterSta
     let new = gaps(after).into_iter().filter(|gap| known.iter().all(|known| known.from != gap.from));
     let gap = |gap: GapStatus| {
         let to = gap.to.map_or_else(|| "on".to_owned(), |to| format!("to {to}"));
-        let note =
-            format!("the archive has no exact point from {} {to}; a restore to then needs allowPartial", gap.from);
+        let note = format!(
+            "the archive has no exact point from {} {to}; a restore to that period needs allowPartial",
+            gap.from
+        );
         event(EventType::Warning, &Reason::ArchiveGap.to_string(), &note)
     };
     let mut events: Vec<Event> = new.map(gap).collect();
@@ -233,7 +235,7 @@ pub fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterSta
         let how = standby.promotion.map_or_else(String::new, |promotion| format!(" ({promotion:?})"));
         let point = standby.point.zip(standby.point_time);
         let from =
-            point.map_or_else(String::new, |(point, time)| format!(", and goes on from point {point} of {time}"));
+            point.map_or_else(String::new, |(point, time)| format!(", and continues from point {point} of {time}"));
         let note = format!("the standby is the primary now{how}{from}");
         events.push(with_queues_behind(Reason::Promoted, note, &standby.queues_behind));
     }

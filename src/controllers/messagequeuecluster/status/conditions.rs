@@ -302,7 +302,7 @@ fn incomplete(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Option<(Re
         return problem.or_else(as_planned).or_else(|| Some(otherwise()));
     }
     if !p.user_is_set {
-        return Some((Reason::SettingUser, "giving the brokers the user of the connection Secret".into()));
+        return Some((Reason::SettingUser, "creating the connection Secret's user in the brokers".into()));
     }
     updating(p, cluster).or_else(|| resizing(p))
 }
@@ -428,7 +428,7 @@ fn pod_problem(member: &MemberFacts, namespace: &str) -> Option<(Reason, String)
     let hint = match (kind, reason.as_str()) {
         (Reason::ImagePullFailed, _) => "correct image or version, no pod has to be deleted".into(),
         (_, "CrashLoopBackOff") => format!("the broker says why in its log: kubectl logs -n {namespace} {}", pod.name),
-        _ => "make what is missing, or correct spec.pod; no pod has to be deleted".into(),
+        _ => "create what is missing, or correct spec.pod; no pod has to be deleted".into(),
     };
     Some((kind, format!("{}: {reason}: {message}; {hint}", pod.name)))
 }
@@ -645,7 +645,8 @@ fn not_retained_yet(p: &ConditionInputs<'_>, cluster: &ValidatedCluster) -> Opti
     let mut volumes = p.observed.members.values().filter_map(|m| m.volume.as_ref());
     let goes = volumes.any(|volume| volume.owned && volume.waits_since.is_none());
     (cluster.paused && cluster.deletion_policy == DeletionPolicy::Retain && goes).then(|| {
-        let message = "storage.deletionPolicy is Retain, but the volumes still go with the cluster, since spec.paused is true: set it to false before you delete the cluster";
+        let message = "storage.deletionPolicy is Retain, but the volumes would still be deleted with the cluster, \
+                       since spec.paused is true: set it to false before you delete the cluster";
         (Reason::Paused, message.into())
     })
 }
@@ -693,7 +694,7 @@ pub fn paused(p: &ConditionInputs<'_>) -> Option<ConditionState> {
     Some(ConditionState::new(
         ConditionStatus::True,
         Reason::Paused,
-        "spec.paused is true: the operator reports and changes nothing",
+        "spec.paused is true: the operator only reports status, and changes nothing",
     ))
 }
 
@@ -729,7 +730,7 @@ pub fn zone_fault_tolerant(p: &ConditionInputs<'_>) -> ConditionState {
     }
     let answers: Vec<_> = p.observed.health().collect();
     if answers.is_empty() || !p.was_bootstrapped || is_unseen(p) {
-        return ConditionState::new(ConditionStatus::Unknown, Reason::NoAnswer, "no broker can say yet");
+        return ConditionState::new(ConditionStatus::Unknown, Reason::NoAnswer, "no broker has reported it yet");
     }
     let zones: Vec<Option<&str>> =
         cluster.members.iter().map(|n| p.observed.members.get(n)?.pod.as_ref()?.zone.as_deref()).collect();
@@ -746,7 +747,11 @@ pub fn zone_fault_tolerant(p: &ConditionInputs<'_>) -> ConditionState {
         return no(Reason::ReplicasNotSpread, why);
     }
     match answers.len() == cluster.members.len() {
-        true => ConditionState::new(ConditionStatus::True, Reason::EveryQueueSpansZones, "any one zone may be lost"),
+        true => ConditionState::new(
+            ConditionStatus::True,
+            Reason::EveryQueueSpansZones,
+            "the cluster survives the loss of any one zone",
+        ),
         false => no(
             Reason::NoAnswer,
             format!("responses came from only {} of {}", answers.len(), counted(cluster.members.len(), "broker")),

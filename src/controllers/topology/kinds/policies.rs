@@ -63,6 +63,6 @@ impl BrokerObject for OperatorPolicySpec {
     }
 
     fn forbidden_for_teams(&self) -> Option<String> {
-        Some("an OperatorPolicy counts only in the cluster's namespace: write a Policy".to_owned())
+        Some("an OperatorPolicy takes effect only in the cluster's namespace: write a Policy".to_owned())
     }
 }

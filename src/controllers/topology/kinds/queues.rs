@@ -138,7 +138,7 @@ pub(super) fn deletion_if_empty<'a>(queues: impl IntoIterator<Item = &'a Value>,
             Some(count) => {
                 return Deletion::Stays(format!("queue {name} holds messages ({count}), and deleteIfEmpty is true"));
             }
-            None => deletion = Deletion::Unknown(format!("queue {name} does not say whether it holds messages")),
+            None => deletion = Deletion::Unknown(format!("queue {name} does not report whether it holds messages")),
         }
     }
     deletion

@@ -205,7 +205,7 @@ async fn lose_disks(kubernetes: &Kubernetes, pods: &[Pod]) -> Result<Instant> {
 /// Checks that the condition names the lost disks and the remaining one before `health.recoverAfterSeconds` have
 /// passed.
 async fn tells_what_is_left(kubernetes: &Kubernetes, left: &Pod, lost: &[Pod]) -> Result<()> {
-    let expected = format!("{} still has what was on its disk", left.name);
+    let expected = format!("{} still has its data", left.name);
     eventually("the condition says what is lost and what is left", STEP, || async {
         let object = kubernetes.wait_for_condition(CLUSTER, "Stalled", "True", STEP).await?;
         let conditions = object["status"]["conditions"].as_array().context("conditions")?;

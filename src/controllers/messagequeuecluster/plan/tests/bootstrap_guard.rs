@@ -132,7 +132,7 @@ fn deleting_volumes_is_advised_only_if_all_are_blank() {
     member(&mut observed, 2).answer = Some(Ok(Health { quorum: false, ..started(2) }));
     let why = said(&observed);
     assert!(why.contains("Delete nothing: demo-2-0 still has"), "{why}");
-    assert!(why.contains("if they are gone for good, a forced recovery"), "{why}");
+    assert!(why.contains("if they are permanently lost, a forced recovery"), "{why}");
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn members_stay_until_the_brokers_know_the_lower_replication_factor() {
     let plan = decide(&mqc, &observed);
     assert_eq!((plan.leave, plan.set_factor), (None, Some(1)));
     let held: Vec<&str> = plan.held.iter().filter(|b| b.reason == Reason::Scaling).map(|b| &*b.message).collect();
-    assert_eq!(held, ["members are to leave once the brokers know the new number of replicas (1)"]);
+    assert_eq!(held, ["members will leave once the brokers know the new number of replicas (1)"]);
 }
 
 fn without_volume(observed: &mut ObservedCluster) {

@@ -22,7 +22,7 @@ pub fn publishers_wait(observed: &ObservedCluster) -> Option<(Reason, String)> {
     let low = lacks.iter().map(|(what, _, members)| format!("low on {what}: {}", members.join(", ")));
     let fields: Vec<&str> = lacks.iter().map(|(_, field, _)| *field).collect();
     let message = format!(
-        "publishers wait{which}, consumers go on; {}. Consume, purge or delete queues, or raise {}",
+        "publishers are blocked{which}, consumers continue; {}. Consume, purge or delete queues, or raise {}",
         low.collect::<Vec<_>>().join("; "),
         fields.join(" and ")
     );
@@ -34,7 +34,8 @@ pub fn transient_queues_full(observed: &ObservedCluster) -> Option<(Reason, Stri
     let full = names(&by_member(observed), |alarm| alarm.transient_queues);
     (!full.is_empty()).then(|| {
         let message = format!(
-            "exclusive and other queues that are not durable hold too much on {}: who publishes to them waits. Consume or delete them, or raise resources.limits.memory",
+            "exclusive and other queues that are not durable use too much memory on {}, so their publishers are \
+             blocked. Consume or delete them, or raise resources.limits.memory",
             full.join(", ")
         );
         (Reason::TransientQueuesFull, message)

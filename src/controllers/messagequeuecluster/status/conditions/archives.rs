@@ -66,7 +66,8 @@ impl ArchiveFindings {
         found.unmet.extend(states.into_iter().flatten().map(|state| (state.reason, state.message.clone())));
         found.unmet.extend(lacking_copies(observed));
         if promoted.is_some_and(|standby| standby.unfenced) {
-            let message = "the former primary may still serve, since its store does not know of the forced failover: stop it, or let this cluster reach that store; keep spec.standby until then";
+            let message = "the former primary may still serve, since its bucket has no record of the forced \
+                           failover: stop it, or let this cluster reach that bucket; keep spec.standby until then";
             let said = observed.source().and_then(|source| source.message.as_ref());
             found.unmet.push((Reason::Unfenced, said.map_or(message.into(), |said| format!("{message} ({said})"))));
         }
@@ -131,7 +132,7 @@ impl ArchiveFindings {
             }
             (Some(archive), _) => healthy(archive),
             (None, _) => {
-                ConditionState::new(ConditionStatus::Unknown, Reason::NoAnswer, "no broker says how the archive is")
+                ConditionState::new(ConditionStatus::Unknown, Reason::NoAnswer, "no broker reports the archive's state")
             }
         };
         let said = (verdict.reason, verdict.message.clone());
@@ -190,14 +191,14 @@ fn needs_intervention(reason: Reason) -> bool {
     )
 }
 
-const STARTING: &str = "the archive is being begun";
+const STARTING: &str = "the archive is being initialized";
 
 fn healthy(archive: &ArchiveStatus) -> ConditionState {
     let (status, reason, said) = match archive.state {
         ArchiveState::Healthy if archive.continuous => {
             (ConditionStatus::True, Reason::Healthy, "the archive is up to date")
         }
-        ArchiveState::Healthy => (ConditionStatus::True, Reason::Healthy, "the archive takes backups"),
+        ArchiveState::Healthy => (ConditionStatus::True, Reason::Healthy, "the archive accepts backups"),
         ArchiveState::Starting => (ConditionStatus::Unknown, Reason::ArchiveStarting, STARTING),
         ArchiveState::Unknown => {
             (ConditionStatus::Unknown, Reason::NoAnswer, "this operator does not know the archive's state")
@@ -212,7 +213,7 @@ fn healthy(archive: &ArchiveStatus) -> ConditionState {
         ArchiveState::ArchiveTaken => {
             (ConditionStatus::False, Reason::ArchiveTaken, "another cluster writes to this URL")
         }
-        ArchiveState::WrongKey => (ConditionStatus::False, Reason::WrongKey, "no key opens the archive"),
+        ArchiveState::WrongKey => (ConditionStatus::False, Reason::WrongKey, "no key decrypts the archive"),
         ArchiveState::ArchiveDamaged => (ConditionStatus::False, Reason::ArchiveDamaged, "the archive is damaged"),
         ArchiveState::Lagging => (ConditionStatus::False, Reason::Lagging, "the newest point is too old"),
         ArchiveState::QueuesBehind => {
@@ -273,9 +274,8 @@ fn superseded(observed: &ObservedCluster, status: &MessageQueueClusterStatus) ->
             "All its messages are archived. `kubectl holdfast demote` makes it a standby (fencing record {})",
             by.point.fencing_record()
         ),
-        false => {
-            "Keep it until the reason is TailArchived: it still has to store what it had after that point".to_owned()
-        }
+        false => "Keep it until the reason is TailArchived: it still has to archive its messages from after that point"
+            .to_owned(),
     };
     let message = format!(
         "{} became the primary ({:?}) at point {} of {}, so this cluster permanently rejects clients. {next}",

@@ -62,7 +62,7 @@ fn in_progress(p: &ConditionInputs<'_>) -> Option<(Reason, String)> {
         return Some((Reason::JoiningMembers, format!("waiting for {} to join", joining.join(", "))));
     }
     if !p.user_is_set && p.observed.quorum_member().is_some() {
-        return Some((Reason::SettingUser, "giving the brokers the user of the connection Secret".into()));
+        return Some((Reason::SettingUser, "creating the connection Secret's user in the brokers".into()));
     }
     let is_halted = p.plan.held.iter().any(|b| matches!(b.reason, Reason::PreflightFailed | Reason::RolloutHalted));
     if let Some(update) = updating(p, cluster).filter(|_| !is_halted) {

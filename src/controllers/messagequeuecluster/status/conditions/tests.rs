@@ -600,7 +600,7 @@ fn kstatus_reports_failed_only_for_lasting_problems() {
 #[test]
 fn an_alarm_names_the_member_and_the_setting_to_raise() {
     let message = available(&alarmed(true, false, false).picture()).message;
-    for words in ["publishers wait", "disk space: demo-1-0.", "storage.size"] {
+    for words in ["publishers are blocked", "disk space: demo-1-0.", "storage.size"] {
         assert!(message.contains(words), "{words}: {message}");
     }
     assert!(!message.contains("memory"), "{message}");
@@ -609,7 +609,7 @@ fn an_alarm_names_the_member_and_the_setting_to_raise() {
         assert!(message.contains(words), "{words}: {message}");
     }
     let message = degraded(&alarmed(false, false, true).picture()).message;
-    assert!(message.contains("demo-1-0: who publishes to them waits"), "{message}");
+    assert!(message.contains("demo-1-0, so their publishers are blocked"), "{message}");
 }
 
 #[test]
@@ -681,7 +681,7 @@ fn each_queue_that_a_zone_failure_would_stop_is_named_once() {
     assert_eq!(
         verdict.message,
         format!(
-            "without zone a, these would stop: the metadata, {jobs}, {orders} and 3 more ({few}); without zone a or b, these would stop: q (x); demo-2-0 cannot vouch for the queues it leads"
+            "without zone a, these would stop: the metadata, {jobs}, {orders} and 3 more ({few}); without zone a or b, these would stop: q (x); demo-2-0 cannot confirm the zone tolerance of the queues it leads"
         )
     );
     let joining = scene.with(|s| s.answer(2).state = MemberState::Joining);

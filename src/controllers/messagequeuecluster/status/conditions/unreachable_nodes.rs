@@ -35,7 +35,9 @@ fn outlook(pod: &PodFacts, cluster: &ValidatedCluster) -> Option<String> {
         false => "it is reported as lost, but not replaced, since health.replaceMembers is not set",
     };
     Some(format!(
-        "; the node {node} of {} has been unreachable since {since}. If it still is at {lost_at} (health.replaceAfterSeconds: {}), {then}. To go on sooner, make sure that the machine is off, and confirm that with `{}`",
+        "; the node {node} of {} has been unreachable since {since}. If it still is at {lost_at} \
+         (health.replaceAfterSeconds: {}), {then}. To continue sooner, make sure that the machine is off, and confirm \
+         that with `{}`",
         pod.name,
         after.as_secs(),
         out_of_service_command(node)

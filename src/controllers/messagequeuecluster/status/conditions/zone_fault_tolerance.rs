@@ -30,7 +30,7 @@ pub fn would_stop<'a>(answers: impl Iterator<Item = &'a Health>) -> Option<Strin
                 _ if health.state != MemberState::Started => format!("{} has not joined yet", health.name),
                 // Brokers of an earlier version only send a text.
                 Some(why) => why.clone(),
-                None => format!("{} cannot vouch for the queues it leads", health.name),
+                None => format!("{} cannot confirm the zone tolerance of the queues it leads", health.name),
             });
         }
     }
