@@ -378,7 +378,7 @@ pub enum JournalError {
     Poisoned,
     #[error("a batch of {bytes} bytes is over the limit of {limit}")]
     BatchTooLarge { bytes: u64, limit: u64 },
-    #[error("both copies of the identity are damaged; this disk cannot say which member it belongs to")]
+    #[error("both copies of the identity are damaged; it is unknown which member this disk belongs to")]
     IdentityDamaged,
     /// A member with an identity had a log. Without it the member would forget votes and confirmed messages.
     #[error("the identity of a member is there, but no segment of its log is, or only damaged ones")]

@@ -50,7 +50,7 @@ pub(crate) fn seal_as(
     key: Option<(&str, &Key)>,
     salt: &Salt,
 ) -> Result<Sealed, Error> {
-    let failed = |why: String| Error::NotAllowed(format!("{name} cannot be sealed: {why}"));
+    let failed = |why: String| Error::NotAllowed(format!("{name} cannot be compressed or encrypted: {why}"));
     let key_name = key.map_or("", |(name, _)| name);
     let header = [MAGIC, &[format, key_name.len() as u8], key_name.as_bytes(), &salt.0].concat();
     let cipher = key.map(|(_, key)| Cipher::new(key, &salt.0, &header, &name));

@@ -23,7 +23,7 @@ impl Evidence {
         match self.has_changed {
             false => Ok(()),
             true => Err(Error::Keys(format!(
-                "the key '{}' differs from the one that the archive knows by this name: put its former value back, \
+                "the key '{}' differs from the one that the archive knows by this name: restore its previous value, \
                  and give a new key a new name. If that value is lost, give the cluster a new URL",
                 self.key
             ))),

@@ -57,7 +57,7 @@ impl Keys {
     /// wrapped.
     pub fn parse(file: &[u8], active: Option<&str>) -> Result<Keys, Error> {
         let text = std::str::from_utf8(file);
-        let text = text.map_err(|_| Error::Keys("the file of keys is not text in UTF-8".into()))?;
+        let text = text.map_err(|_| Error::Keys("the key file is not UTF-8 text".into()))?;
         let mut entries: Vec<(&str, String)> = Vec::new();
         for (number, line) in (1..).zip(lines(text)).filter(|(_, line)| !line.is_empty()) {
             // A key in base64 ends with '='. Without a name before it, it must not be taken for a name and be shown.
@@ -69,7 +69,7 @@ impl Keys {
                 (Some((name, value)), _) => entries.push((name.trim(), value.trim().to_owned())),
                 (None, Some((name, value))) if decode(name, value.as_bytes()).is_err() => value.push_str(line),
                 (None, _) => {
-                    return Err(Error::Keys(format!("line {number} of the file of keys is not 'NAME: VALUE'")));
+                    return Err(Error::Keys(format!("line {number} of the key file is not 'NAME: VALUE'")));
                 }
             }
         }
@@ -86,7 +86,7 @@ impl Keys {
         let names = || self.keys.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
         match &self.active {
             None if self.keys.is_empty() => Ok(None),
-            None => Err(Error::Keys(format!("set activeKey to the key that writes, one of {}", names()))),
+            None => Err(Error::Keys(format!("set activeKey to the key that encrypts new objects, one of {}", names()))),
             Some(name) => match self.keys.get(name) {
                 Some(key) => Ok(key.as_ref().map(|key| (name.as_str(), key))),
                 None => Err(Error::Keys(format!("activeKey is not the name of a key: there are {}", names()))),
@@ -148,7 +148,7 @@ fn decode(name: &str, value: &[u8]) -> Result<Option<Key>, Error> {
     };
     let cause: String = match bytes.map(Key::try_from) {
         Some(Ok(key)) => return Ok(Some(key)),
-        Some(Err(bytes)) => format!("it gives {} bytes", bytes.len()),
+        Some(Err(bytes)) => format!("it decodes to {} bytes", bytes.len()),
         None => "it is neither base64 nor 64 hex digits".into(),
     };
     Err(Error::Keys(match from_hex_or_base64(name).is_some_and(|bytes| bytes.len() == size_of::<Key>()) {

@@ -34,7 +34,7 @@ pub enum Error {
     #[error("{}", .0.shortfall())]
     Partial(Box<Plan>),
     /// A [`crate::Reader`] cannot go on. A new one can begin from nothing.
-    #[error("the source cluster was recovered by force, and its archive begins anew in epoch {epoch}")]
+    #[error("the source cluster was recovered by force, and its archive starts from scratch in epoch {epoch}")]
     NewEpoch { epoch: u64 },
     /// The caller has broken a rule of this crate, or one of [`crate::ArchiveOwnership`].
     #[error("{0}")]

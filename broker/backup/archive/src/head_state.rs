@@ -63,7 +63,7 @@ codec_struct! {
 /// Why a page cannot follow the head.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IllegalPage {
-    #[error("it gives up all bases")]
+    #[error("it drops all bases")]
     NoBaseLeft,
     #[error(transparent)]
     Transition(#[from] IllegalTransition),

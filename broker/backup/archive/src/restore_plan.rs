@@ -49,7 +49,7 @@ impl Plan {
     pub fn shortfall(&self) -> String {
         let mut faults = Vec::new();
         if self.short_ms > TOLERANCE_MS {
-            faults.push(format!("is {} s before the time asked for", self.short_ms.div_ceil(1000)));
+            faults.push(format!("is {} s before the requested time", self.short_ms.div_ceil(1000)));
         }
         if !self.behind.is_empty() {
             faults.push(format!(

@@ -92,7 +92,7 @@ fn replay(before: Option<Head>, page: &Page) -> Result<Option<Head>, Error> {
     head.apply(page, u64::MAX)?;
     match agrees {
         true => Ok(Some(head)),
-        false => Err(Error::damaged(&object_names::page(page.number), "its head is not what the pages before it give")),
+        false => Err(Error::damaged(&object_names::page(page.number), "its head does not match the preceding pages")),
     }
 }
 

@@ -62,8 +62,8 @@ pub enum IdentityError {
     Unreadable(&'static str),
     /// The member had the metadata, and they are gone. It may also have lost votes and acknowledged messages.
     #[error(
-        "the data directory is that of member {member} of cluster {cluster_id}, but its log is gone: there is no group 0 \
-         in it. Replace the volume by an empty one, with which the member joins anew"
+        "the data directory is that of member {member} of cluster {cluster_id}, but its log is gone: there is no \
+         group 0 in it. Replace the volume with an empty one, so that the member rejoins"
     )]
     LogGone { member: MemberId, cluster_id: String },
 }

@@ -221,7 +221,7 @@ impl Settings {
         require(self.region.as_ref().is_none_or(|it| is_word(it, "-_")), "region must be a name such as eu-north-1")?;
         require(
             !is_s3 || self.region.is_some() || self.endpoint.is_some(),
-            "set region, or endpoint for a store not of Amazon",
+            "set region, or endpoint for object storage other than Amazon S3",
         )?;
         let rule = "endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without credentials, bucket or path";
         require(self.endpoint.as_deref().is_none_or(is_endpoint), rule)?;

@@ -69,7 +69,7 @@ impl Transport {
     async fn exchange(&self, request: HttpRequest) -> Result<http::Response<Vec<u8>>, Failure> {
         let (began, sent) = (Instant::now(), request.body().content_length());
         let deadline = |received: usize| began + self.limit * (1 + (sent + received) / BYTES_IN_LIMIT) as u32;
-        let late = |_| Failure::NoResponse(format!("no whole answer in {} s", began.elapsed().as_secs()));
+        let late = |_| Failure::NoResponse(format!("no complete response in {} s", began.elapsed().as_secs()));
         let (response, way) = match self.proxied.as_ref().filter(|_| request.uri().scheme() == Some(&Scheme::HTTPS)) {
             Some(proxied) => (proxied.request(request), "through the proxy: "),
             None => (self.client.request(request), ""),

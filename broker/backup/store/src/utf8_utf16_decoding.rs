@@ -3,7 +3,7 @@
 /// Why bytes cannot be decoded.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    #[error("it begins as UTF-16 and goes on as something else")]
+    #[error("it begins as UTF-16 and continues in another encoding")]
     BrokenUtf16,
     #[error("line {line} holds a character that is not UTF-8")]
     NotUtf8 { line: usize },

@@ -42,7 +42,7 @@ impl DryRun {
             AdminAction::Manage(ManagementAction::Declare { vhost, what }) => declaration(meta, boot, vhost, what)?,
             AdminAction::Manage(ManagementAction::ChangeLinks(command)) => link_command(Some(meta), command)?,
             AdminAction::Manage(action) => access_command(Some(meta), action)?,
-            _ => return Err(refused(AdminErrorKind::BadRequest, "this has no dry run", "")),
+            _ => return Err(refused(AdminErrorKind::BadRequest, "this request does not support a dry run", "")),
         };
         if let MetaCommand::DeclareQueue { vhost, name, durable: true, auto_delete: false, .. } = &command
             && meta.vhost(vhost).is_some_and(|vhost| !vhost.queues.contains_key(name))

@@ -140,7 +140,7 @@ impl Member {
             ManagementAction::Holdings | ManagementAction::FreeHoldings { .. }
                 if self.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::MEMORY_USAGE) =>
             {
-                let error = "holdings are known once all members run this release";
+                let error = "memory usage by tenant is available once all members run this release";
                 return Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"));
             }
             ManagementAction::Holdings => {
@@ -536,7 +536,7 @@ fn declaration_within_limits(
     alarms: &mut AlarmState,
     cx: &mut Cx,
 ) -> Result<MetaCommand, AdminError> {
-    let command = declaration(metadata.ok_or_else(|| missing("there are no metadata"))?, local.boot(), vhost, what)?;
+    let command = declaration(metadata.ok_or_else(|| missing("the metadata is missing"))?, local.boot(), vhost, what)?;
     let capacity = match &command {
         MetaCommand::DeclareExchange { vhost, name, durable, auto_delete, .. } => {
             check_capacity_for_exchange(vhost, name, *durable && !auto_delete, metadata, alarms, cx)

@@ -43,7 +43,11 @@ impl TypedRequest for AdminAction {
 }
 
 fn wrong_kind() -> AdminError {
-    refused(AdminErrorKind::Unavailable, "the engine gave a wrong answer", "this is a defect; please report it")
+    refused(
+        AdminErrorKind::Unavailable,
+        "the engine returned an unexpected response",
+        "this is a defect; please report it",
+    )
 }
 
 /// A row is `Name { fields } -> Reply: pattern of the answer => value;`. Its action is the variant of `$actions` with

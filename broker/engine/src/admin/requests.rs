@@ -106,7 +106,7 @@ fn member_to_remove(name: &str, member_view: MemberView<'_>) -> Result<MemberId,
         let able = others.iter().filter(|member| answers(**member)).count();
         if concerned && !others.is_empty() && able <= others.len() / 2 {
             let error = format!(
-                "without member '{name}' only {able} of the other {} voters of group {group} would answer",
+                "without member '{name}' only {able} of the other {} voters of group {group} would be available",
                 others.len()
             );
             let hint = "wait until the other members are up, or repair them first";
@@ -126,13 +126,13 @@ fn transfer_leader(group: RaftGroupId, to: &str, cluster: &mut Cluster) -> Resul
         return Err(refused(AdminErrorKind::Conflict, error, "choose another member, or wait until it has recovered"));
     }
     let Some(host) = cluster.replicas.hosts_mut() else {
-        return Err(refused(AdminErrorKind::Unavailable, "this member is blank", ""));
+        return Err(refused(AdminErrorKind::Unavailable, "this member has not joined a cluster", ""));
     };
     if host.key(group).is_none() {
         return Err(refused(AdminErrorKind::NotFound, format!("there is no group {group} here"), ""));
     }
     host.transfer_leader(group, member)
-        .map_err(|error| refused(AdminErrorKind::Conflict, error.to_string(), "ask the group's leader, or later"))
+        .map_err(|error| refused(AdminErrorKind::Conflict, error.to_string(), "ask the group's leader, or retry later"))
 }
 
 /// Creates or updates a user. A new user becomes an administrator, and a known user keeps its tags. A user without
@@ -484,7 +484,7 @@ impl Member {
                 None => {
                     let leader = self.cluster.leaders.leader_of(RaftGroupId::META);
                     let name = leader.and_then(|leader| self.cluster.member_view().name_of(leader));
-                    let hint = name.map_or("ask again soon".to_owned(), |name| format!("ask member '{name}'"));
+                    let hint = name.map_or("retry shortly".to_owned(), |name| format!("ask member '{name}'"));
                     let error = "this member does not lead the metadata, which coordinates moves";
                     Err(refused(AdminErrorKind::Unavailable, error, &hint))
                 }

@@ -83,8 +83,8 @@ impl StreamDiskWarnings {
                 own_streams(&cluster.replicas).filter(|(id, it)| has_no_limit(*id, it, cluster.metadata())).last()
         {
             let text = format!(
-                "this stream has no limit, so it grows until the disk is full and all publishers wait: set max-age or \
-                 max-length-bytes by a policy (streams without a limit on this member: {})",
+                "this stream has no limit, so it grows until the disk is full and all publishers are blocked: set \
+                 max-age or max-length-bytes by a policy (streams without a limit on this member: {})",
                 capacity.without_limit
             );
             cx.event_about(newest.group, Severity::Warning, text);
@@ -101,7 +101,7 @@ impl StreamDiskWarnings {
                         StreamDiskUsage::MAX_PERCENT
                     ),
                 ),
-                false => cx.event(Severity::Info, format!("streams have enough room again: {sizes}")),
+                false => cx.event(Severity::Info, format!("streams have enough disk space again: {sizes}")),
             }
         }
     }

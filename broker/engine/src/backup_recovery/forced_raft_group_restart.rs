@@ -76,8 +76,8 @@ fn begin_with_nothing(
     let machine = AnyMachine::Queue(machine);
     let Some(host) = replicas.hosts_mut() else { return };
     let (severity, text) = match host.begin_with_nothing(incarnation, machine, now) {
-        Ok(()) => (Severity::Warning, "the group begins again, empty: no replica of it was left".to_owned()),
-        Err(error) => (Severity::Error, format!("the group cannot begin again: {error}")),
+        Ok(()) => (Severity::Warning, "the group restarts empty, since none of its replicas is left".to_owned()),
+        Err(error) => (Severity::Error, format!("the group cannot be restarted: {error}")),
     };
     cx.event_about(group, severity, text);
 }

@@ -51,7 +51,7 @@ fn target_of(
     let mark = meta.and_then(|meta| meta.restoring(vhost, name));
     let what = format!("queue '{name}' in vhost '{vhost}'");
     let absent = || {
-        let hint = "begin with it, or wait until this member has heard of it";
+        let hint = "start the restore first, or wait until this member has caught up";
         refused(AdminErrorKind::NotFound, format!("no restore of {what} has begun"), hint)
     };
     let (Some(meta), Some(mark)) = (meta, mark) else { return Err(absent()) };
@@ -74,7 +74,11 @@ fn incomplete<'a>(cluster: &'a Cluster, target: &RestoreTarget) -> Result<Option
         Some((meta, mark)) => Ok((!mark.complete).then_some(meta)),
         None => {
             let error = format!("this restore of vhost '{}' has not begun", target.vhost);
-            Err(refused(AdminErrorKind::NotFound, error, "begin with it, or wait until this member has heard of it"))
+            Err(refused(
+                AdminErrorKind::NotFound,
+                error,
+                "start the restore first, or wait until this member has caught up",
+            ))
         }
     }
 }
@@ -89,7 +93,7 @@ fn need_restored_dead_letters(cluster: &Cluster) -> Result<(), AdminError> {
         return Ok(());
     }
     let error = "dead letters can be restored once all members run this release";
-    Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade, or wait until this member has heard of it"))
+    Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade, or wait until this member has caught up"))
 }
 
 /// What the steps of a restore need. All their state is in the metadata and in the queues' groups.
@@ -119,7 +123,7 @@ impl InPlaceRestore<'_> {
             (RestoreContinuation::Complete { messages, .. }, QueueReply::Stats { stats }) => {
                 let error =
                     format!("the queue holds {}, and should hold {messages}", counted(stats.ready, "ready message"));
-                Err(refused(AdminErrorKind::Conflict, error, "send those that lack"))
+                Err(refused(AdminErrorKind::Conflict, error, "send the missing messages"))
             }
             (RestoreContinuation::LostProgress, QueueReply::LostProgress { position, capacity }) => {
                 let progress = LostProgress {
@@ -289,7 +293,7 @@ impl InPlaceRestore<'_> {
         if !self.cluster.alarms.cluster.memory && !self.cluster.full_disks().block(Destination::Queue(queue)) {
             return Ok(());
         }
-        let hint = "GET /v1/health names it; go on when it is over";
+        let hint = "GET /v1/health names the member; continue once the alarm has cleared";
         Err(refused(AdminErrorKind::Unavailable, "a member is short of memory or disk", hint))
     }
 
@@ -348,7 +352,7 @@ impl InPlaceRestore<'_> {
             return Err(refused(
                 AdminErrorKind::NotFound,
                 error,
-                "begin with it, or wait until this member has heard of it",
+                "start the restore first, or wait until this member has caught up",
             ));
         };
         let through = numbers.iter().copied().max().unwrap_or_default();

@@ -31,7 +31,7 @@ pub(super) fn metadata(cluster: &Cluster) -> Result<&MetaMachine, AdminError> {
 
 fn not_yet(RestoreTarget { vhost, .. }: &RestoreTarget) -> AdminError {
     let error = format!("this restore has not begun with its streams in vhost '{vhost}'");
-    refused(AdminErrorKind::NotFound, error, "begin with it, or wait until this member has heard of it")
+    refused(AdminErrorKind::NotFound, error, "start the restore first, or wait until this member has caught up")
 }
 
 fn begun<'a>(target: &RestoreTarget, meta: &'a MetaMachine) -> Result<&'a StreamRestore, AdminError> {

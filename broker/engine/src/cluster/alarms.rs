@@ -85,7 +85,8 @@ impl AlarmState {
             let (used, high_watermark) = (memory.used_bytes >> 20, memory.high_watermark_bytes >> 20);
             let text = match high {
                 true => format!(
-                    "memory alarm: {used} MiB are in use, the high watermark is {high_watermark} MiB; publishers wait"
+                    "memory alarm: {used} MiB are in use, the high watermark is {high_watermark} MiB; publishers are \
+                     blocked"
                 ),
                 false => format!("the memory alarm is over: {used} MiB are in use"),
             };
@@ -105,7 +106,10 @@ impl AlarmState {
         let max = watermark + limit.saturating_sub(watermark) / 2;
         (watermark > 0 && limit > 0 && used_bytes > max).then(|| {
             let (used, limit) = (used_bytes >> 20, limit >> 20);
-            format!("this member has {used} of {limit} MiB of memory in use: delete queues or close connections that nobody needs")
+            format!(
+                "this member has {used} of {limit} MiB of memory in use: delete unused queues or close unused \
+                 connections"
+            )
         })
     }
 
@@ -178,9 +182,10 @@ impl AlarmState {
             let (severity, text) = match full {
                 true => (
                     Severity::Warning,
-                    "hold more than their budget: who publishes to them waits; consume or delete them",
+                    "exceed their memory budget, so their publishers are blocked: consume from these queues or delete \
+                     them",
                 ),
-                false => (Severity::Info, "have room again"),
+                false => (Severity::Info, "are within their memory budget again"),
             };
             cx.event(severity, format!("the transient queues of this member {text}"));
         }
@@ -215,7 +220,7 @@ impl Cluster {
             if space.low != low_before {
                 let text = match space.low {
                     true => format!("the disk is nearly full: {} MiB are free", space.free_bytes >> 20),
-                    false => format!("the disk has room again: {} MiB are free", space.free_bytes >> 20),
+                    false => format!("the disk has enough space again: {} MiB are free", space.free_bytes >> 20),
                 };
                 cx.event(if space.low { Severity::Error } else { Severity::Info }, text);
             }

@@ -51,8 +51,8 @@ impl ServingState {
         }
         if cx.now.since(*self.asks_since.get_or_insert(cx.now)) >= ASKS_FOR {
             let text = format!(
-                "the archive's store has not shown within {} s whether this cluster has a successor: it serves clients \
-                 nevertheless",
+                "object storage has not shown within {} s whether a standby has superseded this cluster: serving \
+                 clients anyway",
                 ASKS_FOR.as_secs()
             );
             cx.event(Severity::Warning, text);
@@ -74,7 +74,7 @@ impl Cluster {
     /// Refuses a change that the cluster's successor would not get.
     pub(crate) fn need_service(&self, cx: &Cx) -> Result<(), AdminError> {
         match why_closed(self.metadata()) {
-            Some(why) => Err(refused(AdminErrorKind::Conflict, why, "it takes no changes")),
+            Some(why) => Err(refused(AdminErrorKind::Conflict, why, "it accepts no changes")),
             None if self.service.is_asking_store(self.metadata(), cx) => {
                 let error = "the cluster has started, and asks its archive whether it has a successor";
                 Err(refused(AdminErrorKind::Unavailable, error, "repeat the request"))

@@ -42,7 +42,7 @@ impl CertificateUsers {
                 Some("it belongs to an identity provider: make another user for the certificate")
             }
             Self::WithoutPassword if !stored.hash.is_empty() => {
-                Some("it has a password: clear the password, or switch on the log-in by certificate")
+                Some("it has a password: clear the password, or switch on the login by certificate")
             }
             Self::AllBut(default_user) if user == default_user => {
                 Some("it is the default user: make another user for the certificate")

@@ -29,7 +29,7 @@ pub(super) enum CloseReason {
     UnreadResponses,
     #[error("too many of its batches were rejected")]
     TooManyRejections,
-    #[error("its transaction seems stuck before sending its offsets, and goes on after a reconnect")]
+    #[error("its transaction seems stuck before sending its offsets, and continues after a reconnect")]
     OffsetsAwaited,
     #[error("a batch with acks=0 has failed with error code {}", .0.0)]
     SilentBatchFailed(Code),

@@ -15,11 +15,13 @@ const MAX_USERS: usize = 20;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Warning {
     #[error(
-        "connections are closed, since their unread responses fill the memory for those: check that the clients read them"
+        "connections are closed, since their unread responses exceed the memory budget: check that the clients read \
+         them"
     )]
     UnreadResponses,
     #[error(
-        "connections are closed, since their requests fill the memory for those: send smaller ones, or use fewer partitions"
+        "connections are closed, since their requests exceed the memory budget: send smaller ones, or use fewer \
+         partitions"
     )]
     WaitingRequests,
     #[error(

@@ -230,7 +230,7 @@ impl Leaders {
     pub(crate) fn tick_reads(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         for group in self.reads.late(cx.now) {
             if cluster.replicas.hosts_mut().is_some_and(|host| host.hand_over(group)) {
-                let text = "the disk has not given a message for 5 s: another member is to lead the queue";
+                let text = "a disk read has stalled for 5 s: transferring leadership of the queue";
                 cx.event_about(group, Severity::Warning, text);
             }
         }

@@ -61,7 +61,11 @@ impl Member {
                 (_, Some(None)) => {} // Ignore other messages of a member without a cluster.
                 (_, None) if self.cluster.duplicates.suspects(link) => self.cluster.duplicates.ignore_message(link),
                 (_, None) => {
-                    return self.cluster.close_link(link, "it spoke before it said hello".into(), &mut self.cx);
+                    return self.cluster.close_link(
+                        link,
+                        "it sent a message before the handshake".into(),
+                        &mut self.cx,
+                    );
                 }
             }
         }
@@ -343,8 +347,8 @@ impl Member {
         }
         if hello.awaits.contains(&self.cluster.local.identity().uuid.0) {
             let text = format!(
-                "a forced recovery has begun epoch {} of cluster {} (as {} says) and counts on this disk, which is still of \
-                 epoch {}: this member stands still until the same plan is applied here too. Keep the disk",
+                "a forced recovery has begun epoch {} of cluster {} (as {} says) and needs this disk, which is still \
+                 of epoch {}: this member stays idle until the same plan is applied here too. Keep the disk",
                 hello.cluster_epoch, own.cluster_id, hello.name, own.cluster_epoch
             );
             self.cx.event(Severity::Error, text);
@@ -352,8 +356,8 @@ impl Member {
             return;
         }
         let reason = format!(
-            "this data directory is of epoch {} of cluster {}, which was recovered without it and is at epoch {} (as {} \
-             says): move it away and start with an empty one, which joins anew",
+            "this data directory is of epoch {} of cluster {}, which was recovered without it and is at epoch {} (as \
+             {} says): move it away and start with an empty one, so that the member rejoins",
             own.cluster_epoch, own.cluster_id, hello.cluster_epoch, hello.name
         );
         self.cx.event(Severity::Error, reason.clone());

@@ -78,16 +78,16 @@ impl Member {
             ),
             HostOutput::Repairing { group, why } => {
                 self.cx.metrics.journal_damages += 1;
-                let text = format!("a replica is damaged and asks its peers for what it lost: {why}");
+                let text = format!("a replica is damaged and requests the lost records from its peers: {why}");
                 self.cx.event_about(group, Severity::Warning, text);
             }
             HostOutput::Panicked { group, why } => {
                 self.cx.metrics.replicas_panicked += 1;
-                let text = format!("the code of a replica panicked, so it begins again from its disk: {why}");
+                let text = format!("a replica panicked, and restarts from disk: {why}");
                 self.cx.event_about(group, Severity::Error, text);
             }
             HostOutput::Rebuilt { group } => {
-                self.cx.event_about(group, Severity::Info, "the replica has begun again from its disk");
+                self.cx.event_about(group, Severity::Info, "the replica has restarted from disk");
             }
             HostOutput::Repaired { group, entries } => {
                 self.cx.metrics.journal_repaired += entries as u64;

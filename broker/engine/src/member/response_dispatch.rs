@@ -49,7 +49,7 @@ impl Member {
     /// Called when the cluster has declared this boot ended. Ends its sessions, drops its transient queues, and
     /// continues under a new boot id.
     pub(crate) fn declared_dead(&mut self) {
-        self.cx.event(Severity::Warning, "the cluster has declared this boot over: all sessions end".into());
+        self.cx.event(Severity::Warning, "the cluster has declared this boot dead: closing all sessions".into());
         self.clients.end_boot_of_clients(&mut self.cx);
         self.kafka.end_boot();
         self.cluster.begin_new_run(&mut self.cx);

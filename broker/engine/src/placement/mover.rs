@@ -66,7 +66,7 @@ pub(crate) fn next_step(
     if status.changed_at > info.changed_at {
         return match status.change_durable {
             true => Step::Record,
-            false => Step::Wait("too few disks know yet that the last change is committed".into()),
+            false => Step::Wait("too few replicas have stored the commit of the last change".into()),
         };
     }
     if status.changed_at < info.changed_at {
@@ -111,7 +111,7 @@ pub(crate) fn next_step(
         missing.iter().partition(|replica| target.waits(replica.member));
     match (exchange_voters(me, info, status, live, &missing, &succeeded), waiting.first()) {
         (Step::Settled, Some(absent)) => {
-            Step::Held(format!("member {} is to follow, and does not answer or has a full disk", absent.member))
+            Step::Held(format!("member {} should get a replica, but is unresponsive or has a full disk", absent.member))
         }
         (step, _) => step,
     }
@@ -183,13 +183,13 @@ fn exchange_voters(
         };
     }
     if let Some(learner) = joining.first() {
-        return Step::Held(format!("replica {learner} does not answer, or its disk does not"));
+        return Step::Held(format!("replica {learner} or its disk is unresponsive"));
     }
     if let Some(full) = missing.iter().find(|replica| live(replica.member)) {
         return Step::Held(format!("the disk of member {} is nearly full", full.member));
     }
     if let Some(absent) = missing.first() {
-        return Step::Held(format!("member {} does not answer, or its disk does not", absent.member));
+        return Step::Held(format!("member {} or its disk is unresponsive", absent.member));
     }
     if let Some(voter) = leaving.first() {
         // Keep an answering voter in place of a target voter that does not answer. Otherwise, too few voters would
@@ -199,9 +199,7 @@ fn exchange_voters(
             && live(voter.member)
             && answering <= target.voters.len()
         {
-            return Step::Held(format!(
-                "replica {voter} stays while replica {absent} does not answer, or its disk does not"
-            ));
+            return Step::Held(format!("replica {voter} stays while replica {absent} or its disk is unresponsive"));
         }
         let (demote, remove) = leave(*voter);
         return Step::Change(match remove.first() {
@@ -237,7 +235,7 @@ fn hand_over(
     let heirs = status.voters.iter().filter(stays).map(|voter| voter.member);
     match heirs.min_by_key(|member| (*member != info.target.preferred_leader, *member)) {
         Some(heir) => Step::Transfer(heir),
-        None => Step::Held("the leader is to go, and no voter that stays answers".into()),
+        None => Step::Held("the leader has to leave, but no remaining voter responds".into()),
     }
 }
 
@@ -303,7 +301,7 @@ impl Placer {
             return held("the member that was asked does not lead the group");
         }
         if !cluster.lease_fresh(cx) {
-            return held("the leader's metadata is not known to be fresh");
+            return held("the leader's metadata may be stale");
         }
         let Some(info) = cluster.metadata().and_then(|meta| meta.group(group)).cloned() else {
             return held("the metadata does not know the group");
@@ -339,7 +337,7 @@ impl Placer {
         if !gives_way || note.held {
             return note;
         }
-        let text = format!("{}; no further for {} s: others go first", note.text, GIVES_WAY_AFTER.as_secs());
+        let text = format!("{}; no progress for {} s: other groups move first", note.text, GIVES_WAY_AFTER.as_secs());
         MoveStatus { held: true, text }
     }
 
@@ -358,7 +356,7 @@ impl Placer {
             Step::Held(why) => note(true, why),
             Step::Record => {
                 self.record_replicas(group, status, cluster, cx);
-                note(false, "recording what the group has come to have".into())
+                note(false, "recording the group's new replicas".into())
             }
             Step::Transfer(to) => {
                 let Some(host) = cluster.replicas.hosts_mut() else { return note(true, String::new()) };
@@ -424,10 +422,10 @@ fn describe(change: &MembershipChange) -> String {
     let list = |replicas: &[ReplicaId]| replicas.iter().map(ReplicaId::to_string).collect::<Vec<_>>().join(", ");
     match change {
         MembershipChange::AddLearner(replica) => format!("adding replica {replica}"),
-        MembershipChange::Promote(replica) => format!("giving replica {replica} a vote"),
+        MembershipChange::Promote(replica) => format!("promoting replica {replica} to voter"),
         MembershipChange::Remove(replica) => format!("removing replica {replica}"),
         MembershipChange::Swap { promote, demote, remove } if promote.is_empty() => {
-            format!("taking the vote of replica {} away", list(&[demote.as_slice(), remove].concat()))
+            format!("demoting replica {} to learner", list(&[demote.as_slice(), remove].concat()))
         }
         MembershipChange::Swap { promote, demote, remove } => {
             format!("exchanging replica {} for {}", list(&[demote.as_slice(), remove].concat()), list(promote))

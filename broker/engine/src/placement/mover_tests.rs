@@ -178,16 +178,16 @@ fn the_mover_takes_the_right_next_step_in_each_state() {
     }
     assert!(waits("catching up: 4000", &step_of(&Case { behind: "4.1", ..with_learner.clone() })));
     assert!(waits("member 4 is nearly full", &step_of(&Case { full: &[4], ..to_four.clone() })));
-    assert!(waits("does not answer", &step_of(&Case { down: &[4], ..to_four })));
-    assert!(waits("does not answer", &step_of(&Case { down: &[4], ..with_learner })));
+    assert!(waits("is unresponsive", &step_of(&Case { down: &[4], ..to_four })));
+    assert!(waits("is unresponsive", &step_of(&Case { down: &[4], ..with_learner })));
     let to_follow = Case { voters: "1", wanted: "1", wanted_learners: "3.2", waiting: &[3], down: &[3], ..base.clone() };
-    assert!(waits("member 3 is to follow", &step_of(&to_follow)));
+    assert!(waits("member 3 should get a replica", &step_of(&to_follow)));
     let as_many = Case { voters: "1 2 3 5", down: &[2], ..base.clone() };
     assert!(matches!(step_of(&as_many), Step::Held(why) if why.contains("replica 5 stays")), "a live one for a dead one");
     assert_eq!(step_of(&Case { down: &[], ..as_many.clone() }), gone("5"), "once that is back");
     assert_eq!(step_of(&Case { down: &[2, 5], ..as_many }), gone("5"), "a dead one goes all the same");
     let nobody = Case { voters: "1 2", wanted: "2", down: &[2], ..base };
-    assert!(waits("no voter that stays answers", &step_of(&nobody)));
+    assert!(waits("no remaining voter responds", &step_of(&nobody)));
 }
 
 /// Carries out one step after the other, as if all replicas caught up at once. Returns the number of steps.

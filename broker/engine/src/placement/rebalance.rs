@@ -375,7 +375,7 @@ impl Placer {
                 return Some(format!("member '{}' is not up and ready", info.name));
             }
             if info.boot.is_none() || peer.is_some_and(|peer| Some(peer.boot) != info.boot) {
-                return Some(format!("the run of member '{}' is not registered", info.name));
+                return Some(format!("the boot of member '{}' is not registered", info.name));
             }
             if peer.is_some_and(|peer| peer.draining) {
                 return Some(format!("member '{}' hands its leaderships over", info.name));

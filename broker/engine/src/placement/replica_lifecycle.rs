@@ -298,7 +298,7 @@ impl Placer {
         let is_only_one = info.voters == [damaged];
         if info.target.replica_on(me) == Some(damaged) && !asked && !is_only_one {
             self.repairs.asked.insert(group, now);
-            let text = format!("replica {damaged} is damaged: it asks to be replaced");
+            let text = format!("replica {damaged} is damaged: requesting a replacement");
             cx.event_about(group, Severity::Warning, text);
             cluster.ask_metadata(MetaCommand::RenewReplica { group, replica: damaged }, Waiter::Nobody);
             return false;
@@ -337,7 +337,7 @@ impl Placer {
         {
             return;
         }
-        cx.event(Severity::Warning, format!("this member's metadata was damaged: it is fetched anew ({generation})"));
+        cx.event(Severity::Warning, format!("this member's metadata was damaged: it is fetched again ({generation})"));
         self.destroy_replica(RaftGroupId::META, cluster.local.metadata_incarnation(), cluster);
         if let Some(membership) = cluster.local.identity_mut().membership.as_mut() {
             membership.meta_generation = generation;

@@ -129,7 +129,7 @@ impl Shovels {
         let is_local = uri.is_local(cx.config.amqp_port);
         if is_local && uri.password_file.is_some() {
             let cause = format!("{uri} is this cluster, for which no password_file is read");
-            let advice = "leave out the host and password_file: the link then has the rights of its author".into();
+            let advice = "leave out the host and password_file: the link then has the permissions of its author".into();
             return run.notify(Event::Closed { side, problem: Problem { cause, advice } }, cx);
         }
         self.last_end += 1;

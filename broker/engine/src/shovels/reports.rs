@@ -66,7 +66,7 @@ fn why_nobody_runs(cluster: &Cluster) -> Problem {
     let (cause, advice) = match stop_serving_on_takeover::closing(cluster.metadata()) {
         Some(_) => ("this cluster is handed over or superseded, and runs no links", "look at its successor"),
         None => (
-            "no member runs the link: its local queue, or else the metadata, have no leader that answers",
+            "no member runs the link: its local queue, or else the metadata group, has no reachable leader",
             "if this lasts for more than a few seconds, bring the missing members back",
         ),
     };

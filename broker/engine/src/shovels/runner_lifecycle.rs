@@ -249,7 +249,7 @@ impl Shovels {
                     }
                 }
                 Action::Finished => {
-                    self.log.write(&run.name, Severity::Info, "has moved all that it was to move, and is deleted", cx);
+                    self.log.write(&run.name, Severity::Info, "has finished moving its messages, and is deleted", cx);
                     run.delete_parameter(cluster);
                 }
                 Action::Stopped => has_stopped = true,

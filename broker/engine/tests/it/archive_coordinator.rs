@@ -360,7 +360,7 @@ fn a_queue_without_a_majority_is_behind_until_it_is_recovered() {
     cluster.wait_for_state(ArchiveState::QueuesBehind);
     ask_for_backup(&mut cluster, "b", false).unwrap();
     cluster.run_s(8);
-    assert!(ask_for_backup(&mut cluster, "b", false).unwrap().waits_for.unwrap().contains("behind are //q"));
+    assert!(ask_for_backup(&mut cluster, "b", false).unwrap().waits_for.unwrap().contains("are behind: //q"));
     assert_eq!(back_up(&mut cluster, "b", true).queues_behind.names, ["//q"]);
     let plan = recovery::plan(&mut cluster, other, true);
     assert_eq!(recovery::recover(&mut cluster, other, true, Some(plan.hash())), Ok(AdminReply::Done));

@@ -136,7 +136,7 @@ fn a_backlog_that_is_given_up_is_followed_by_a_state_with_only_the_missing_paylo
         publish(&mut cluster, &mut client, "new", 150, 1_000);
         run_s(&mut cluster, 7);
         assert!(compacted(&cluster).iter().all(|index| *index >= 100), "{:?}", compacted(&cluster));
-        assert_eq!(cluster.events.iter().filter(|event| event.contains("gives up the logs of 1 group")).count(), 3);
+        assert_eq!(cluster.events.iter().filter(|event| event.contains("drops the logs of 1 group")).count(), 3);
 
         cluster.resume_archive();
         run_s(&mut cluster, 8);
@@ -245,7 +245,7 @@ fn report_space(cluster: &mut Cluster, free_mib: u64, collectable_bytes: u64) {
 }
 
 fn assert_nothing_given_up(cluster: &Cluster, messages: usize) {
-    assert_eq!(cluster.events.iter().find(|event| event.contains("gives up")), None);
+    assert_eq!(cluster.events.iter().find(|event| event.contains("It drops the")), None);
     assert_archived(cluster, &Target::Latest, messages);
 }
 

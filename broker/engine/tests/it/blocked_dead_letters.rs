@@ -197,7 +197,7 @@ fn a_deletion_counts_the_dead_letters_that_it_drops() {
         assert!(is_not_empty(&delete(&mut cluster.client(1), &mut cluster, "q", true)));
         let response = delete(&mut client, &mut cluster, "q", false).unwrap_or_else(|| client.method(&mut cluster).1);
         assert_eq!(response, Method::QueueDeleteOk { message_count: 20 }, "durable: {durable}, target: {has_target}");
-        assert!(cluster.events.iter().any(|event| event.contains("20 of the messages that it gave up may be lost")));
+        assert!(cluster.events.iter().any(|event| event.contains("20 of its dead letters may be lost")));
     }
 }
 
@@ -285,7 +285,7 @@ fn a_close_waits_for_the_dead_letters_of_an_exclusive_queue() {
         client.send_bytes(&mut cluster, both.freeze());
         assert_eq!(client.method(&mut cluster).1, Method::ConnectionCloseOk {});
         assert_eq!(counts(&mut cluster, "limited"), (MANY, 0));
-        assert!(!cluster.events.iter().any(|event| event.contains("that they gave up are lost")));
+        assert!(!cluster.events.iter().any(|event| event.contains("their dead letters are lost")));
     }
 }
 

@@ -211,7 +211,7 @@ fn a_delete_waits_at_most_five_seconds_for_dead_letters() {
     assert_eq!(client.method_within(&mut cluster, Duration::from_secs(4)), None);
     let answer = client.method_within(&mut cluster, Duration::from_secs(2));
     assert_eq!(answer, Some(Method::QueueDeleteOk { message_count: 1 }));
-    assert!(cluster.events.iter().any(|event| event.contains("1 of the messages that it gave up may be lost")));
+    assert!(cluster.events.iter().any(|event| event.contains("1 of its dead letters may be lost")));
 }
 
 /// A client asks to delete the queue, and disconnects while the delete waits for a dead letter. Regression: the queue

@@ -404,7 +404,7 @@ fn a_metadata_replica_is_not_created_twice_with_one_generation() {
     cluster.events.clear();
     cluster.restart(at, lose_records);
     cluster.wait("a third one", |cluster| renewed(cluster, second));
-    let fetched = |text: &&String| text.contains("it is fetched anew");
+    let fetched = |text: &&String| text.contains("it is fetched again");
     let fetched: Vec<&String> = cluster.events.iter().filter(fetched).collect();
     assert!(fetched.len() == 1 && fetched[0].ends_with(&format!("({})", second + 1)), "{fetched:?}");
 }
@@ -601,7 +601,7 @@ fn a_member_without_its_log_refuses_to_start() {
     cluster.kill(2);
     let refusal = cluster.try_restart(2, |recovered| recovered.groups.clear()).expect_err("it could vote twice");
     let text = refusal.to_string();
-    assert!(text.contains("member 3 of cluster c1") && text.contains("Replace the volume by an empty one"), "{text}");
+    assert!(text.contains("member 3 of cluster c1") && text.contains("Replace the volume with an empty one"), "{text}");
     cluster.restart(2, |_| {});
     cluster.wait("nothing is missing", |cluster| cluster.member(2).ready());
 }

@@ -111,7 +111,7 @@ fn a_member_whose_boot_ended_in_a_snapshot_serves_again() {
     let applied = |cluster: &Cluster, at: usize| cluster.member(at).host().expect("started").applied(RaftGroupId::META);
     let behind = applied(&cluster, away);
     cluster.run(Duration::from_secs(12));
-    assert!(cluster.events.iter().any(|event| event.contains("declaring it over")), "{:#?}", cluster.events);
+    assert!(cluster.events.iter().any(|event| event.contains("declaring it dead")), "{:#?}", cluster.events);
     for number in 0..250 {
         let answer = churner.call(&mut cluster, 1, declare(&format!("churn{number}"), false, false));
         assert!(matches!(answer, Method::QueueDeclareOk { .. }), "{answer:?}");

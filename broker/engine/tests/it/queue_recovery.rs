@@ -225,7 +225,7 @@ fn an_unavailable_queue_can_be_deleted_but_not_conditionally() {
     let begun = cluster.now;
     let answer = client.call(&mut cluster, 1, delete(true));
     let Method::ChannelClose { reply_code: 406, reply_text, .. } = answer else { panic!("{answer:?}") };
-    assert!(reply_text.as_str().contains("nobody can say whether it is unused"), "{reply_text:?}");
+    assert!(reply_text.as_str().contains("cannot check whether it is unused"), "{reply_text:?}");
     client.send(&mut cluster, 1, Method::ChannelCloseOk {});
     client.open_channel(&mut cluster, 1);
     client.publish(&mut cluster, "q", "it waits");

@@ -325,7 +325,7 @@ fn moves_without_progress_let_others_go_first() {
     assert_eq!(members, [0, 1, 3], "{:#?}", report(&mut cluster));
     let moves = report(&mut cluster).moves;
     let waits = moves.iter().find(|one| one.group == QUEUE.0).expect("it is on its way");
-    assert!(waits.why.contains("others go first"), "{waits:?}");
+    assert!(waits.why.contains("other groups move first"), "{waits:?}");
     cluster.losses.clear();
     cluster.wait("all have moved", |cluster| {
         (1..=4).all(|group| voters_of(cluster, RaftGroupId(group)).iter().any(|(member, _)| *member == 3))

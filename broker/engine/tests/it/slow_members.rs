@@ -47,7 +47,7 @@ fn a_slow_member_spreads_its_leaderships_and_is_named_until_it_is_down() {
     assert_ne!(cluster.leader_of(RaftGroupId::META), Some(0));
     assert_eq!([0, 1, 2].map(|at| named_by(&cluster, at)), [["m0"]; 3]);
     assert_eq!([0, 1].map(|at| cluster.member(at).metrics().slow.map(|it| it.name())), [Some("disk"), None]);
-    let warning = "slow (disk) and hands its leaderships over: a write takes 50.0 ms, compared with 0.4 ms";
+    let warning = "slow (disk) and transfers its leaderships: a write takes 50.0 ms, compared with 0.4 ms";
     assert_eq!(cluster.events.iter().filter(|event| event.contains(warning)).count(), 1);
     cluster.kill(0);
     run(&mut cluster, 12, &[]);

@@ -124,7 +124,7 @@ impl ClusterClient {
         let passing = |why: String| ClusterCallError::Passing(format!("{host}:{port}: {why}"));
         let client = AdminClient::of_host(&host, port, self.tls.clone()).with_token(self.token);
         let refused = |error: &str, hint: &str| {
-            let remedy = if hint.is_empty() { "see the cluster; nothing else was changed" } else { hint };
+            let remedy = if hint.is_empty() { "check the cluster's health; nothing else was changed" } else { hint };
             ClusterCallError::Refused(Failure::new(ExitKind::Config, format!("the cluster refuses: {error}"), remedy))
         };
         let problem = match client.request(call, RESPONSE_TIMEOUT).await {
@@ -138,7 +138,7 @@ impl ClusterClient {
     }
 
     pub fn timed_out(&self, why: &str) -> Failure {
-        let problem = format!("nothing got on for {} seconds: {why}", self.attempts.timeout.as_secs());
+        let problem = format!("no progress for {} seconds: {why}", self.attempts.timeout.as_secs());
         Failure::new(ExitKind::Unavailable, problem, SEE_THE_ADDRESS)
     }
 }

@@ -122,7 +122,7 @@ impl JournalReport {
         let unread = listed(&|_, text| text.is_unusable());
         let corrupt = listed(&|group, _| group.corruption.is_some());
         let parts = [
-            self.journal.forgetful.then(|| "there may have been more groups, of which nothing is left".to_owned()),
+            self.journal.forgetful.then(|| "more groups may have been lost entirely".to_owned()),
             (!unread.is_empty()).then(|| format!("these groups cannot be used, at least not by this version{unread}")),
             (!corrupt.is_empty())
                 .then(|| format!("these groups would not serve before their peers have repaired them{corrupt}")),
@@ -323,7 +323,7 @@ fn lost(corruption: &Corruption) -> String {
     let parts = [
         (corruption.hard_state, "term and vote"),
         (corruption.checkpoint, "the checkpoint"),
-        (corruption.unknown, "records that nobody can name"),
+        (corruption.unknown, "unidentifiable records"),
     ];
     lost.extend(parts.into_iter().filter(|(is_lost, _)| *is_lost).map(|(_, what)| what.to_owned()));
     if lost.is_empty() { String::new() } else { format!("; lost: {}", lost.join("; ")) }

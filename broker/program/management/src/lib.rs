@@ -153,7 +153,7 @@ fn router(management: Arc<Management>) -> Router {
         .route_layer(axum::middleware::from_fn(audit_management))
         .fallback(|| async { Refusal::missing() })
         .method_not_allowed_fallback(|| async {
-            Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "that method is not for this path")
+            Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "this path does not support that method")
         });
     let all = Router::new()
         .nest("/api", api)
@@ -201,7 +201,7 @@ impl Management {
 /// Reads a body. An empty one is an empty object, as in RabbitMQ.
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
     let body = if body.is_empty() { b"{}" } else { body };
-    serde_json::from_slice(body).map_err(|error| Refusal::bad(format!("the body does not fit: {error}")))
+    serde_json::from_slice(body).map_err(|error| Refusal::bad(format!("the body is invalid: {error}")))
 }
 
 fn json(value: Json) -> ApiResult {

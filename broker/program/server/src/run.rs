@@ -268,7 +268,7 @@ fn open_journal(data_dir: &DataDir, config: &Config, meter: DiskMeter) -> Result
     };
     let files = RealFileSystem::new(path)
         .map_err(|error| to_failure(ExitKind::Io, &error, "check the volume and its owner"))?;
-    let nonce = random_u64().map_err(|error| internal("no random numbers", &error))?;
+    let nonce = random_u64().map_err(|error| internal("cannot generate random numbers", &error))?;
     let segment_bytes = config.limits.journal_segment_mib << 20;
     let layout = JournalConfig {
         segment_bytes,
@@ -324,7 +324,7 @@ fn refuse_other_cluster(data_dir: &DataDir, config: &Config, recovered: &Recover
             data_dir.path().display(),
             membership.cluster_id
         ),
-        "give this member its own directory or volume, or an empty one, which joins anew; nothing was deleted",
+        "give this member its own directory or volume, or an empty one, so that it rejoins; nothing was deleted",
     ))
 }
 
@@ -345,8 +345,9 @@ fn refuse_old_epoch(data_dir: &DataDir, config: &Config, recovered: &Recovered) 
             own.cluster_id,
             config.min_cluster_epoch
         ),
-        "if the recovery's plan counts on this directory (`recover plan` with it and one that goes on says so), finish it with \
-         `recover apply`; otherwise move it away and start with an empty one, which joins anew; nothing was deleted",
+        "if the recovery's plan needs this directory (`recover plan` with it and a recovered one says so), finish it \
+         with `recover apply`; otherwise move it away and start with an empty one, so that the member rejoins; \
+         nothing was deleted",
     ))
 }
 
@@ -413,7 +414,7 @@ impl Process<'_> {
             .map_err(|error| internal("cannot start the workers' threads", &error))?;
         let mut member = member.with_worker_pool(Box::new(threads));
         let holds = HoldManager::start(journal.file_system().clone(), inbox.control.clone())
-            .map_err(|error| internal("cannot start the thread of holds", &error))?;
+            .map_err(|error| internal("cannot start the backup hold thread", &error))?;
         holds.record_damage(suspect_files);
         let (control, kept) = (inbox.control.clone(), holds.clone());
         let scrub_interval = Duration::from_secs(self.config.limits.scrub_interval_seconds);
@@ -464,7 +465,7 @@ impl Process<'_> {
         let shared = SharedParts { clock, budget, authenticator: authenticator.clone(), clients, guard };
         self.serve(listeners, &inbox, &peers, &metrics, shared, admin)?;
         let encoder = Encoder::start(inbox.control.clone())
-            .map_err(|error| internal("cannot start the thread that writes states down", &error))?;
+            .map_err(|error| internal("cannot start the thread that encodes snapshots", &error))?;
         let readers = Readers::start(&reader, &inbox.control)
             .map_err(|error| internal("cannot start the threads that read messages back", &error))?;
         let archive = ArchiveThreads::start(self.config.archive.as_ref(), &reader, &inbox.control)
@@ -730,7 +731,7 @@ fn end_process(failure: Failure) {
 }
 
 fn random(what: &str) -> Result<u128, Failure> {
-    random_u128().map_err(|error| internal(&format!("cannot draw a {what}"), &error))
+    random_u128().map_err(|error| internal(&format!("cannot generate a {what}"), &error))
 }
 
 fn internal(what: &str, error: &dyn std::fmt::Display) -> Failure {

@@ -271,9 +271,9 @@ impl HttpBackend {
         let is_in_range = self.timeout_seconds.is_none_or(|it| (1..=MAX_TIMEOUT_SECONDS).contains(&it));
         need(is_in_range, "timeoutSeconds", "is out of range", &format!("set 1 to {MAX_TIMEOUT_SECONDS}"))?;
         let is_pair = self.client_cert_file.is_some() == self.client_key_file.is_some();
-        need(is_pair, "clientKeyFile", "and clientCertFile belong together", "set both")?;
+        need(is_pair, "clientKeyFile", "and clientCertFile must be set together", "set both")?;
         let is_pair = self.username_file.is_some() == self.password_file.is_some();
-        need(is_pair, "passwordFile", "and usernameFile belong together", "set both")
+        need(is_pair, "passwordFile", "and usernameFile must be set together", "set both")
     }
 }
 
@@ -348,7 +348,7 @@ impl Ldap {
         let is_one = self.user_dn_pattern.is_some() != self.user_search.is_some();
         need(is_one, "userSearch", "or userDnPattern is required, but not both", "set one of them")?;
         let is_pair = self.bind_username_file.is_some() == self.bind_password_file.is_some();
-        need(is_pair, "bindPasswordFile", "and bindUsernameFile belong together", "set both")?;
+        need(is_pair, "bindPasswordFile", "and bindUsernameFile must be set together", "set both")?;
         let is_attribute =
             |name: &str| !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || "-.:".contains(it));
         for (key, search) in [("userSearch", &self.user_search), ("groupSearch", &self.group_search)] {

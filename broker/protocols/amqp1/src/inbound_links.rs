@@ -190,7 +190,7 @@ impl Inbound {
     ) -> Result<Option<Delivery>, Refusal> {
         let [_, id, _, format, settled, more, _, state, resume, aborted] = transfer;
         if resume.is_true() || format.uint() > Some(0) {
-            return Err(unsupported("resumed deliveries and batches", "send each message by itself"));
+            return Err(unsupported("resumed deliveries and batches", "send each message separately"));
         }
         let mut delivery = match self.partial.take() {
             Some(begun) => begun,

@@ -206,7 +206,7 @@ pub(crate) fn begin(request: &Sections, channel: u16, session: &mut Session) -> 
             )?));
             return Ok(Operation::RenewToken);
         }
-        _ => return Err(invalid(format!("{verb} {target} is no management request"))),
+        _ => return Err(invalid(format!("{verb} {target} is not a management request"))),
     };
     session.send(channel, method);
     Ok(Operation::Other)

@@ -134,7 +134,7 @@ impl ShovelRoute {
             (405, _) if refusal.text.contains("is being restored") => "the shovel waits for the restore".to_owned(),
             (405, _) => "a shovel cannot use the exclusive queue of another connection; name another queue".to_owned(),
             (_, BrokerObject::Queue { .. }) => format!("correct `{prefix}-queue-args`, or declare the queue yourself"),
-            _ => "look into the log of that broker".to_owned(),
+            _ => "check the log of that broker".to_owned(),
         };
         let uri = &self.uris[side as usize];
         Problem { cause: format!("the {side} {uri} refuses the {what}: {} {}", refusal.code, refusal.text), advice }

@@ -131,7 +131,7 @@ impl Guard {
                 format!("name the AMQP port (usually 5672, or 5671 with TLS); if this is one, {}", add(host)),
             ),
             None => (
-                format!("shovels.allow does not list {host}:{port}, and the link's author is no administrator"),
+                format!("shovels.allow does not list {host}:{port}, and the link's author is not an administrator"),
                 format!("{}, or have an administrator set this link", add(host)),
             ),
         };

@@ -281,5 +281,5 @@ fn name(what: &str, encoded: &str) -> Result<Option<String>, InvalidParameter> {
 fn number<T: FromStr>(key: &str, value: &str) -> Result<T, InvalidParameter> {
     value
         .parse()
-        .map_err(|_| InvalidParameter::new(format!("the URI's option `{key}` is no whole number, or is too large")))
+        .map_err(|_| InvalidParameter::new(format!("the URI's option `{key}` is not a whole number, or is too large")))
 }

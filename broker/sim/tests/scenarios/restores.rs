@@ -123,7 +123,7 @@ fn a_restore_combines_copies_and_fails_when_a_group_is_missing() {
         .expect_err("that of m0 is not here")
         .to_string();
     let queue = &manifest.groups[1].state.queues[0].name;
-    assert!(why.contains(&format!("'{queue}'")) && why.contains("takes that of m0"), "{why}");
+    assert!(why.contains(&format!("'{queue}'")) && why.contains("the copy of m0"), "{why}");
     let mut world = World::on(&mut rng, &plan, None, vec![disk]).expect("it starts");
     consume(&mut world, &expected).expect("every message");
 }
@@ -168,7 +168,7 @@ fn a_restored_journal_that_differs_from_its_manifest_is_refused() {
     }
     let lied = with(changes[0].1);
     let why = bootstrap_disk(&lied, &copies, &new, SEGMENT_BYTES).expect_err("no copy is so").to_string();
-    assert!(why.contains("not what the manifest says"), "{why}");
+    assert!(why.contains("does not match the manifest"), "{why}");
 }
 
 #[test]

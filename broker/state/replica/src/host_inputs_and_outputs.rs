@@ -66,7 +66,7 @@ pub enum ProposeError {
         leader: Option<MemberId>,
     },
     /// Too many proposed bytes are not committed yet, or leadership is being handed over. Try again soon.
-    #[error("the group cannot take more at the moment")]
+    #[error("the group is overloaded at the moment")]
     Busy,
     #[error("this member has no such group")]
     UnknownGroup,
@@ -92,7 +92,7 @@ pub enum TransferError {
     NotAVoter(MemberId),
     #[error("member {0} does not answer")]
     NotLive(MemberId),
-    #[error("the disk of member {0} stands still")]
+    #[error("the disk of member {0} is stalled")]
     DiskStalled(MemberId),
     #[error("member {to} lags {entries} entries behind")]
     Lagging { to: MemberId, entries: u64 },

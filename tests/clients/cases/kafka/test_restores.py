@@ -230,7 +230,7 @@ class Restores(Case):
         waiting = self.begin(*first)
         until("the lock", lambda: self.cluster.ask("GET", "queues", "/", f"{self.copy}#0")[0] == 200)
         waiting.kill()
-        self.assertIn("is taken out", self.finish(self.begin("restore", "abandon", "--vhost=/", f"--topic={self.copy}")))
+        self.assertIn("is removed", self.finish(self.begin("restore", "abandon", "--vhost=/", f"--topic={self.copy}")))
         until("the clean-up", lambda: self.cluster.ask("GET", "queues", "/", f"{self.copy}#0")[0] == 404)
 
         waiting = self.begin(*first)

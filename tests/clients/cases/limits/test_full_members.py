@@ -32,7 +32,7 @@ class FullMembers(unittest.TestCase):
                     channel.basic_publish("", f"s{number % streams}", BODY)
 
         def is_healthy() -> bool:
-            self.assertFalse("too little room for a raft snapshot" in broker.log.read_text(), "a copy was discarded")
+            self.assertFalse("too little space for a raft snapshot" in broker.log.read_text(), "a copy was discarded")
             reports = [members.health(at) for at in range(3)]
             is_well = all(it["ready"] and it["zoneFaultTolerant"] and not it["groups"]["lagging"] for it in reports)
             return is_well and sum(it["groups"]["leading"] for it in reports) == reports[0]["groups"]["total"]

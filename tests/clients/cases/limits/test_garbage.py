@@ -116,4 +116,4 @@ class Garbage(unittest.TestCase):
                 channel.basic_publish("amq.fanout", "", body)
                 # At most 2 MiB/s, so that an interval's backlog stays below `maxBacklog`.
                 channel.connection.sleep(1 / 16)
-        self.assertNotRegex(broker.log.read_text(), "gives up|a gap")
+        self.assertNotRegex(broker.log.read_text(), "It drops the|a gap")

@@ -167,7 +167,7 @@ class KafkaLimits(Capped):
 
     def test_refused_batches(self) -> None:
         self.send_and_read_nothing(self.nobody, produce([batch(1)], 9_000), 56)
-        until("the warning", lambda: self.has_logged("their requests fill"))
+        until("the warning", lambda: self.has_logged("their requests exceed"))
 
     def test_short_lived_producers(self) -> None:
         self.create(100)

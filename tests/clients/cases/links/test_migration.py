@@ -108,10 +108,10 @@ class Report(Migration):
 
         output = Command(self).ends_with(0)
         expected = {
-            "Comes over as it is": [f"queues in {host}: plain"],
+            "Migrated unchanged": [f"queues in {host}: plain"],
             "Differs": ["retry (600 s)", "read (1 consumer)", f"upstreams in {host}: far", "users: guest", "rabbitmq_auth_backend_cache"],
             "Not supported": [f"exchanges in {host}: history", "rabbitmq_recent_history_exchange"],
-            "Cannot be drained": ["Streams come over empty", "log (", "mine (0 messages)", "fleeting (0 messages)"],
+            "Cannot be drained": ["Streams are created empty", "log (", "mine (0 messages)", "fleeting (0 messages)"],
         }
         for title, texts in expected.items():
             for text in texts:
@@ -140,7 +140,7 @@ class Report(Migration):
         old, new = self.old.management, self.new.management
         self.user(self.old, "watcher", "hidden", "monitoring")
         cases = [
-            (["--from", f"http://guest:hidden@{old}"], 78, "refuses the log-in"),
+            (["--from", f"http://guest:hidden@{old}"], 78, "refuses the login"),
             (["--from", f"http://watcher:hidden@{old}"], 78, "name an administrator in --from"),
             (["--from", f"http://{new}", "--to", f"http://{old}"], 78, "is not Holdfast"),
             (["--from", f"http://{new}"], 78, "the same cluster"),

@@ -9,23 +9,26 @@ pub enum PlanError {
     #[error("the disks belong to two clusters, {0} and {1}")]
     OtherCluster(String, String),
     /// The epochs are equal and the nonces differ.
-    #[error("the disks of {0} and {1} come from two recoveries that did not know of each other")]
+    #[error("the disks of {0} and {1} come from two independent recoveries")]
     TwoRecoveries(String, String),
     #[error("two of the disks are of {0}, so one is a copy of the other")]
     SameMember(String),
     /// `before` is the directory to which an earlier recovery has moved the old journal.
     #[error(
-        "no disk has a copy of the metadata (group 0) that can be used{damage}: without it nobody knows users, queues and bindings"
+        "no disk has a copy of the metadata (group 0) that can be used{damage}: users, queues and bindings cannot be \
+         recovered without it"
     )]
     NoMetadata { damage: String, before: Option<String> },
     /// The parts of two different plans would not fit together. The names are those of members whose part is not done.
     #[error(
-        "a recovery of these disks was begun by another version of holdfast-broker, which makes another plan of them, and is not finished"
+        "a recovery of these disks was begun by another version of holdfast-broker, which computes a different plan, \
+         and is not finished"
     )]
     OtherVersion(String),
     /// `done` names the members whose part is done, and `before` the directory to which their old journal was moved.
     #[error(
-        "a recovery of these disks was begun and is not finished, and the disk of {missing}, which it goes on from, is not here"
+        "a recovery of these disks was begun and is not finished, and the disk of {missing}, which it continues from, \
+         is missing"
     )]
     SourceGone { missing: String, done: String, before: String },
 }
@@ -36,7 +39,7 @@ impl PlanError {
         match self {
             Self::NoDisk => "give the disks of all members that are left, each once".into(),
             Self::OtherCluster(..) => "give the disks of one of them".into(),
-            Self::TwoRecoveries(..) => "decide which one is to go on, and leave the disks of the other out".into(),
+            Self::TwoRecoveries(..) => "decide which one to keep, and leave the disks of the other out".into(),
             Self::SameMember(_) => "leave one of them out, and never start both".into(),
             Self::NoMetadata { before: None, .. } => {
                 "give the disks of more members; if there are none, begin a new cluster with a backup".into()

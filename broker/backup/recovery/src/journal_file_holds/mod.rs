@@ -386,7 +386,7 @@ pub fn verify<F: FileSystem>(manifest: &Manifest, member: &MemberEntry, hold: &F
             problem(&format!("queue '{}' in vhost '{}'", expected.name, expected.vhost), differs(expected, found));
         }
         if group.state.machine_sha256 != state.machine_sha256 || group.state.queues.len() != state.queues.len() {
-            problem(&name, "its state is another than the manifest says".into());
+            problem(&name, "its state does not match the manifest".into());
         }
     }
     problems

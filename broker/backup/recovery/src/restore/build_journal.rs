@@ -125,7 +125,7 @@ impl<T: FileSystem> Builder<'_, T> {
             lacking.iter().flat_map(|group| group.holders.iter().map(String::as_str)).collect();
         let holders: Vec<String> = holders.into_iter().map(str::to_owned).collect();
         let mut text =
-            format!("no whole copy is there of {}: it takes that of {}", queues_of(&lacking), listed(&holders));
+            format!("there is no intact copy of {}: the copy of {} is needed", queues_of(&lacking), listed(&holders));
         if !self.restored.damaged.is_empty() {
             text.push_str(&format!("; damaged are {}", listed(&self.restored.damaged)));
         }
@@ -278,7 +278,7 @@ impl<T: FileSystem> Builder<'_, T> {
         let open: Vec<&GroupEntry> = self.open().collect();
         if !open.is_empty() {
             let why: Vec<String> = self.failed.values().flatten().cloned().collect();
-            let text = format!("no copy of {} is what the manifest says: {}", queues_of(&open), listed(&why));
+            let text = format!("no copy of {} matches the manifest: {}", queues_of(&open), listed(&why));
             return Err(RestoreError::Backup(text));
         }
         self.write()?;

@@ -81,7 +81,7 @@ pub enum RestoreError {
     #[error(transparent)]
     Journal(#[from] holdfast_journal::JournalError),
     /// A defect of this program: the new journal differs from the manifest.
-    #[error("the restored journal is not what the manifest says, and is not used: {0}")]
+    #[error("the restored journal does not match the manifest, and is not used: {0}")]
     Differs(String),
 }
 

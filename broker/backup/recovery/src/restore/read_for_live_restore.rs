@@ -93,7 +93,7 @@ impl<F: FileSystem> OpenCopy<F> {
     pub fn metadata(&mut self, group: &GroupEntry) -> Result<MetaMachine, RestoreError> {
         match self.take(group)?.machine {
             AnyMachine::Meta(machine) => Ok(machine),
-            AnyMachine::Queue(_) => Err(backup("the metadata (group 0) are none")),
+            AnyMachine::Queue(_) => Err(backup("group 0 does not hold metadata")),
         }
     }
 
@@ -104,7 +104,7 @@ impl<F: FileSystem> OpenCopy<F> {
     pub fn group(&mut self, group: &GroupEntry) -> Result<ArchivedGroup, RestoreError> {
         let copy = self.take(group)?;
         let places = copy.live_payloads().map_err(|error| backup(error.to_string()))?.into_iter().collect();
-        let AnyMachine::Queue(machine) = copy.machine else { return Err(backup("it is no group of queues")) };
+        let AnyMachine::Queue(machine) = copy.machine else { return Err(backup("it is not a queue group")) };
         Ok(ArchivedGroup { machine, places })
     }
 
@@ -246,6 +246,6 @@ fn is_as_listed<R: EntryReader>(
     }
     match found == *expected {
         true => Ok(()),
-        false => Err("its state is another than the manifest says".into()),
+        false => Err("its state does not match the manifest".into()),
     }
 }

@@ -42,10 +42,10 @@ pub fn check<T: FileSystem>(
             let copy = RaftGroupCopy::<AnyMachine>::read(recovered, &reader).map_err(|why| format!("{name}: {why}"))?;
             let voter = ReplicaId { member: bootstrap_member, generation: SOURCE_GENERATION };
             if copy.memberships != [vec![vec![voter]]] || copy.generation != SOURCE_GENERATION {
-                return Err(format!("{name} has other voters than the founder: {:?}", copy.memberships));
+                return Err(format!("{name} has voters other than the bootstrap member: {:?}", copy.memberships));
             }
             if copy.last_index != place.index {
-                return Err(format!("{name} ends at {}, and should at {}", copy.last_index, place.index));
+                return Err(format!("{name} ends at {}, instead of {}", copy.last_index, place.index));
             }
             let state =
                 state_of(&copy, &reader, Streams::Read, &mut |_, _| {}).map_err(|why| format!("{name}: {why}"))?;
@@ -53,7 +53,7 @@ pub fn check<T: FileSystem>(
             match copy.machine {
                 AnyMachine::Meta(machine) => metadata = Some(machine),
                 AnyMachine::Queue(machine) if !machine.boots().is_empty() => {
-                    return Err(format!("{name} remembers runs of the old cluster"));
+                    return Err(format!("{name} still has boot records of the old cluster"));
                 }
                 AnyMachine::Queue(_) => {}
             }
@@ -63,7 +63,7 @@ pub fn check<T: FileSystem>(
         }
         let missing = manifest.missing.iter().map(|it| it.group).filter(|group| !abandoned.contains(group));
         let known = kept().map(|group| group.place.group).chain(missing).map(RaftGroupId).collect();
-        let metadata = metadata.ok_or("there are no metadata")?;
+        let metadata = metadata.ok_or("the metadata is missing")?;
         check_metadata(&metadata, new, bootstrap_member, &known)?;
         kept().try_for_each(|group| check_place(&metadata, new, group))
     })
@@ -105,15 +105,15 @@ fn check_metadata(
     bootstrap_member: MemberId,
     known: &BTreeSet<RaftGroupId>,
 ) -> Result<(), String> {
-    let cluster = meta.cluster().ok_or("the metadata are of no cluster")?;
+    let cluster = meta.cluster().ok_or("the metadata belongs to no cluster")?;
     if cluster.cluster_id != new.cluster_id || cluster.epoch != 1 {
-        return Err(format!("the metadata are of cluster {}, epoch {}", cluster.cluster_id, cluster.epoch));
+        return Err(format!("the metadata belongs to cluster {}, epoch {}", cluster.cluster_id, cluster.epoch));
     }
     let members: Vec<MemberId> = meta.members().map(|(id, _)| id).collect();
     if members != [bootstrap_member]
         || meta.member(bootstrap_member).is_none_or(|member| member.uuid != new.uuid.to_string())
     {
-        return Err(format!("the metadata have the members {members:?} instead of the founder alone"));
+        return Err(format!("the metadata lists the members {members:?} instead of only the bootstrap member"));
     }
     for (id, info) in meta.groups() {
         let is_alone = info.voters.len() == 1 && info.replicas().all(|replica| replica.member == bootstrap_member);
@@ -131,7 +131,7 @@ fn check_place(meta: &MetaMachine, new: &NewCluster, group: &GroupEntry) -> Resu
     if incarnation
         != Some(restored_incarnation(group.place.place().map_err(|error| error.to_string())?.incarnation, new.nonce))
     {
-        return Err(format!("the metadata have group {id} in the incarnation {incarnation:?}"));
+        return Err(format!("the metadata has group {id} in the incarnation {incarnation:?}"));
     }
     for queue in group.state.queues.iter().filter(|queue| queue.messages > 0) {
         let info = meta.queue(QueueId(queue.id));
@@ -142,7 +142,7 @@ fn check_place(meta: &MetaMachine, new: &NewCluster, group: &GroupEntry) -> Resu
         if !is_it {
             let what = format!("queue '{}' in vhost '{}'", queue.name, queue.vhost);
             return Err(format!(
-                "{what} has {}, and the metadata do not lead to it",
+                "{what} has {}, and the metadata does not refer to it",
                 counted(queue.messages, "message")
             ));
         }

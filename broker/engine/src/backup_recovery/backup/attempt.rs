@@ -167,7 +167,7 @@ impl Attempt {
             return self.begin_collection(now);
         }
         if late {
-            let why = "no leader of it has a majority that answers".to_owned();
+            let why = "no leader has quorum".to_owned();
             return Step::GiveUp { why, groups: unproven.into_iter().collect() };
         }
         if self.is_due(now, view) { self.ask(now) } else { Step::Wait }
@@ -188,7 +188,7 @@ impl Attempt {
             self.candidate = Some(places);
         }
         if now.since(closed_at) >= HOLD_WITHIN {
-            let why = "its leader changed or did not answer within the time that a pause may take".to_owned();
+            let why = "its leader changed or did not respond within the pause limit".to_owned();
             return Step::GiveUp { why, groups: open.into_iter().collect() };
         }
         if open.is_empty() {

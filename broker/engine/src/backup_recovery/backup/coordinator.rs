@@ -156,8 +156,8 @@ impl Backup {
         }
         need_metadata(cluster.metadata())?;
         if !cluster.lease_fresh(cx) {
-            let error = "this member's metadata are not known to be fresh";
-            return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon, or another member"));
+            let error = "this member's metadata may be stale";
+            return Err(refused(AdminErrorKind::Unavailable, error, "retry shortly, or ask another member"));
         }
         if let Some(other) = &self.coordination {
             let error = format!("the barrier '{}' is under way", other.id);
@@ -215,7 +215,7 @@ impl Backup {
         if busy {
             let error =
                 format!("member '{}' takes part in another barrier", cluster.member_view().name_or_number(from));
-            let hint = "wait until it is done; what nobody coordinates any more ends within 10 seconds";
+            let hint = "wait until it is done; a barrier without a coordinator ends within 10 seconds";
             return self.fail_barrier(refused(AdminErrorKind::Conflict, error, hint), cluster, cx);
         }
         attempt.answered(from, round, led, groups);
@@ -279,7 +279,7 @@ impl Backup {
         let now = cx.now;
         let Some(own) = self.coordination.as_ref() else { return };
         let (tried, allow_partial, end) = (own.attempts, own.allow_partial, own.end(Vec::new()));
-        let text = format!("the barrier '{}' has no place in {groups}: {why}", own.id);
+        let text = format!("the barrier '{}' could not be recorded in {groups}: {why}", own.id);
         cx.event(Severity::Warning, text.clone());
         if tried >= ATTEMPTS {
             let hint = "see GET /v1/groups: if these groups have a quorum, retry when the members are less busy; \
@@ -321,7 +321,7 @@ impl Backup {
             return;
         };
         seals.waiting.remove(&from);
-        let read = |part: Bytes| serde_json::from_slice(&part).map_err(|error| format!("what it said: {error}"));
+        let read = |part: Bytes| serde_json::from_slice(&part).map_err(|error| format!("invalid response: {error}"));
         match part.and_then(read) {
             Ok(part) => drop(seals.parts.insert(from, part)),
             Err(why) => {
@@ -352,7 +352,7 @@ impl Backup {
             Err(why) => {
                 let error = format!("member '{name}' cannot store the manifest: {why}");
                 return self.fail_barrier(
-                    refused(AdminErrorKind::Unavailable, error, "see its disk, then try again"),
+                    refused(AdminErrorKind::Unavailable, error, "check its disk, then try again"),
                     cluster,
                     cx,
                 );
@@ -375,7 +375,7 @@ impl Backup {
                     return self.make_manifest(cluster, cx);
                 }
                 if now.since(seals.since) >= hold {
-                    let error = "the hold ended before all members had read what they hold";
+                    let error = "the hold ended before all members had read their pinned files";
                     return self.fail_barrier(
                         refused(AdminErrorKind::Unavailable, error, "ask for a longer hold"),
                         cluster,

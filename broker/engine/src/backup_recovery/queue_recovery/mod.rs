@@ -140,7 +140,7 @@ impl QueueRecovery {
         }
         if !cluster.lease_fresh(cx) {
             let hint = "if the cluster has lost the majority of its members, recover it as a whole";
-            let error = "this member is not in touch with a majority of the metadata's members";
+            let error = "this member is not in touch with a majority of the metadata group";
             return Err(refused(AdminErrorKind::Unavailable, error, hint));
         }
         cluster.admin_requests.expect_response(request, cx);
@@ -263,14 +263,14 @@ impl QueueRecovery {
     ) -> Result<(), AdminError> {
         if let Some(silent) = silent_in(inventory, cluster.member_view()) {
             let name = cluster.member_view().name_or_number(silent);
-            let error = format!("member '{name}' is up and has not said what it has");
-            return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon"));
+            let error = format!("member '{name}' is up but has not reported its replicas");
+            return Err(refused(AdminErrorKind::Unavailable, error, "retry shortly"));
         }
         let Some(meta) = cluster.metadata() else { return need_metadata(cluster.metadata()) };
         let plan = QueuePlan::make(meta, &inventory.found, scope);
         if plan.groups.iter().any(|group| inventory.led.contains(&RaftGroupId(group.group))) {
-            let error = "a queue that stood still has found a leader meanwhile";
-            return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon"));
+            let error = "an unavailable queue has elected a leader in the meantime";
+            return Err(refused(AdminErrorKind::Unavailable, error, "retry shortly"));
         }
         let Some(plan_hash) = plan_hash else {
             cluster.admin_requests.reply(request, Ok(AdminReply::QueuePlan(Box::new(plan))), cx);
@@ -289,7 +289,7 @@ impl QueueRecovery {
             return Err(refused(AdminErrorKind::Conflict, queue.describe(), DamagedQueue::REMEDY));
         }
         if plan.groups.is_empty() {
-            let error = "every queue has a majority of its replicas, or gets it back with members that are away";
+            let error = "every queue has quorum, or regains it when the unavailable members return";
             return Err(refused(AdminErrorKind::Conflict, error, "nothing was changed"));
         }
         let incarnations = cx.incarnations_of(plan.groups.iter());

@@ -131,12 +131,12 @@ impl RaftGroupRecoveryPlan {
             self.queues.iter().map(|queue| format!("queue '{}' in vhost '{}'", queue.name, queue.vhost)).collect();
         let (queues, source) = (queues.join(", "), &self.source_name);
         match &self.outcome {
-            Outcome::Whole => format!("{queues} goes on from the copy of {source}, nothing confirmed is lost"),
+            Outcome::Whole => format!("{queues} continues from the copy of {source}, nothing confirmed is lost"),
             Outcome::Damaged => format!(
-                "{queues} goes on from the copy of {source}; the older messages that it lacks are lost, and perhaps what was confirmed \
-                 after its end"
+                "{queues} continues from the copy of {source}; the older messages that it lacks are lost, and perhaps \
+                 what was confirmed after its end"
             ),
-            _ => format!("{queues} goes on from the copy of {source}; what was confirmed after that is lost"),
+            _ => format!("{queues} continues from the copy of {source}; what was confirmed after that is lost"),
         }
     }
 }

@@ -106,7 +106,10 @@ impl QueueRecovery {
         let error = match groups.len() == incarnations.len() {
             true => "the queues have changed since the plan was made: nothing was done".to_owned(),
             false => {
-                format!("{} of the queues have changed since the plan was made: only the others go on", groups.len())
+                format!(
+                    "{} of the queues have changed since the plan was made: only the others are recovered",
+                    groups.len()
+                )
             }
         };
         cluster.admin_requests.reply(request, Err(refused(AdminErrorKind::Conflict, error, "make a new plan")), cx);

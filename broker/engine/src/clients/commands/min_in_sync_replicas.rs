@@ -84,7 +84,7 @@ impl Commands {
             }
             // If a group accepts no commands, do not queue more for it.
             let is_stuck = self.sequences.get(target.group).is_some_and(|it| it.is_stuck(cx.now, COPIES_WITHIN));
-            is_stuck.then(|| format!("has taken nothing in for {} s", COPIES_WITHIN.as_secs()))
+            is_stuck.then(|| format!("has accepted no messages for {} s", COPIES_WITHIN.as_secs()))
         };
         let mut wanting = targets.iter().filter(|target| target.copies > 1);
         let (queue, why) = wanting.find_map(|target| Some((target.queue, why(target)?)))?;

@@ -195,8 +195,8 @@ impl Connections {
             let held = client.session.assembling_bytes();
             self.flow.assembling_bytes -= held;
             let text = format!(
-                "closing the connection of {}: it has sent {} MiB of messages that are not complete or not committed, and \
-                 all connections together have sent more than the budget for such",
+                "closing the connection of {}: it has sent {} MiB of messages that are not complete or not committed, \
+                 and all connections together exceed the memory budget for such messages",
                 client.endpoint.peer,
                 held >> 20
             );

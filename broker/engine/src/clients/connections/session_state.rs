@@ -313,8 +313,8 @@ impl Connections {
         for (conn, client) in self.connected.awake_mut() {
             if client.session.poll_timeout().is_some_and(|due| due <= now) {
                 if matches!(client.held.front(), Some(Request::Authenticate(_) | Request::OpenVhost { .. })) {
-                    let text = "this member is not in touch with a majority of the cluster and cannot check the log-in; \
-                                connect to another member, or again later";
+                    let text = "this member is not in touch with a majority of the cluster and cannot check the \
+                                login; connect to another member, or retry later";
                     client.session.close(Refusal::new(ReplyCode::ConnectionForced, text), now);
                 }
                 client.session.handle_timeout(now);

@@ -310,7 +310,7 @@ impl Clients {
                 }
                 None => internal("the message cannot be read"),
             },
-            _ => internal("the queue gave an answer that does not fit"),
+            _ => internal("the queue returned an unexpected response"),
         };
         self.connections.reply(conn, channel, answer, cx);
     }
@@ -384,7 +384,7 @@ impl Clients {
                     cx,
                 );
             }
-            _ => internal("the metadata gave an answer that does not fit"),
+            _ => internal("the metadata group returned an unexpected response"),
         };
         self.connections.reply(conn, channel, answer, cx);
     }

@@ -150,8 +150,8 @@ impl Clients {
         }
         if count > 0 {
             let text = format!(
-                "this member stood still for {seconds} s: {count} clients are disconnected, since others may have got what was meant \
-                 for them"
+                "this member stood still for {seconds} s: {count} clients are disconnected, since their messages may \
+                 have been redelivered to others"
             );
             cx.event(Severity::Warning, text);
         }

@@ -101,7 +101,7 @@ impl Subscription<'_> {
             Some(FieldValue::Array(values)) => values.iter().map(text).collect(),
             Some(value) => text(value).map(|value| vec![value]),
         };
-        let why = || format!("it must be a text, or an array of at most {MAX_FILTER_VALUES} texts");
+        let why = || format!("it must be a string, or an array of at most {MAX_FILTER_VALUES} strings");
         let values = values.filter(|values| values.len() <= MAX_FILTER_VALUES);
         values.map(|values| Some(Filter::new(&values, unfiltered))).ok_or_else(|| self.invalid(FILTER, &why()))
     }

@@ -186,8 +186,8 @@ impl Deleter<'_> {
         let lost = own.unwrap_or(letters);
         if lost > 0 && !is_refused && !pending.if_empty {
             let text = format!(
-                "queue '{}' is deleted, and {lost} of the messages that it gave up may be lost: the queues of its \
-                 dead-letter exchange have not taken them",
+                "queue '{}' is deleted, and {lost} of its dead letters may be lost: the queues of its dead-letter \
+                 exchange have not accepted them",
                 pending.name
             );
             cx.event(Severity::Warning, text);
@@ -249,9 +249,10 @@ impl Deleter<'_> {
             (Some(seq), Some(sequence)) => !sequence.give_up(seq, QueueCommand::Stat { queue }) && to_delete.is_some(),
             _ => false,
         };
-        let but = if was_sent { "; it may still be deleted once they answer" } else { "" };
+        let but = if was_sent { "; it may still be deleted once they are back" } else { "" };
         let text = format!(
-            "{named} does not answer, since most of its replicas are away: nobody can say whether it is unused or empty{but}"
+            "{named} is unavailable, since most of its replicas are down: cannot check whether it is unused or \
+             empty{but}"
         );
         self.connections.reply_now(conn, channel, Reply::Failed(Refusal::new(ReplyCode::PreconditionFailed, text)), cx);
     }

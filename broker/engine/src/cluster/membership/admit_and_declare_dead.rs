@@ -115,7 +115,7 @@ impl Admissions {
             }
             run.1 = heard.map_or(run.1, |heard| heard.max(run.1));
             if now.since(run.1) >= ENDED_AFTER && self.ending.insert(boot) {
-                cx.event(Severity::Warning, format!("boot {boot} was not heard for 10 s: declaring it over"));
+                cx.event(Severity::Warning, format!("boot {boot} has been silent for 10 s: declaring it dead"));
                 requests.ask(MetaCommand::BootEnded { boot }, Waiter::Nobody, network);
             }
         }

@@ -15,16 +15,17 @@ pub(crate) fn other_epoch(own: &Membership, hello: &Hello, awaited: bool) -> Opt
     }
     Some(match theirs.cmp(&ours) {
         std::cmp::Ordering::Less if awaited => format!(
-            "member {name} is of epoch {theirs} of the cluster, and the forced recovery that began epoch {ours} counts on its \
-             disk: apply the same plan there too, and keep the disk"
+            "member {name} is of epoch {theirs} of the cluster, and the forced recovery that began epoch {ours} needs \
+             its disk: apply the same plan there too, and keep the disk"
         ),
         std::cmp::Ordering::Greater if awaited => format!(
-            "member {name} is of epoch {theirs} of the cluster, which this disk of epoch {ours} comes into when the same plan \
-             is applied here too"
+            "member {name} is of epoch {theirs} of the cluster, which this disk of epoch {ours} joins once the same \
+             plan is applied here too"
         ),
         std::cmp::Ordering::Less => format!(
-            "member {name} is of epoch {theirs} of the cluster, which was recovered without its disk and is at epoch {ours}: \
-             give it an empty volume, with which it joins anew. But if the recovery was made on a copy, stop the copy instead"
+            "member {name} is of epoch {theirs} of the cluster, which was recovered without its disk and is at epoch \
+             {ours}: give it an empty volume, so that it rejoins. But if the recovery was made on a copy, stop the \
+             copy instead"
         ),
         std::cmp::Ordering::Greater => format!(
             "member {name} is of epoch {theirs} of the cluster; this disk is of epoch {ours}, and the cluster was recovered \
@@ -32,7 +33,7 @@ pub(crate) fn other_epoch(own: &Membership, hello: &Hello, awaited: bool) -> Opt
         ),
         std::cmp::Ordering::Equal => format!(
             "member {name} comes from another forced recovery of the same cluster (epoch {theirs}, {:016x} there and \
-             {:016x} here): two recoveries that did not know of each other cannot go on together",
+             {:016x} here): two independent recoveries cannot be merged",
             hello.meta_incarnation.nonce, own.meta_incarnation.nonce
         ),
     })

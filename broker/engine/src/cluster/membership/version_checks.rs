@@ -17,8 +17,8 @@ use crate::io::{LinkId, Severity};
 pub(crate) fn too_old(hello: &Hello, version: MachineVersion) -> Option<String> {
     (hello.supports < version).then(|| {
         format!(
-            "member {} runs a build that supports version {} of the machines, and the cluster's are of version {version}: \
-             start it with the image that the other members run, or a newer one",
+            "member {} runs a build that supports machine version {}, but the cluster uses version {version}: start \
+             it with the image that the other members run, or a newer one",
             hello.name, hello.supports
         )
     })

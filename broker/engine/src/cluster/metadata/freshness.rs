@@ -145,9 +145,7 @@ impl Cluster {
         }
         if let Some(gap) = self.freshness.lease.gap_that_ended(now, applied) {
             let gap = gap.as_millis();
-            let text = format!(
-                "clients of this member waited {gap} ms: it did not hear in time that its view of the metadata is up to date"
-            );
+            let text = format!("clients of this member waited {gap} ms: its metadata lease was not renewed in time");
             cx.event(Severity::Warning, text);
         }
     }

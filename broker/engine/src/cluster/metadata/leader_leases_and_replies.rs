@@ -47,7 +47,8 @@ impl MetaLeader {
         let is_too_slow = self.granter.is_too_slow(left_slow_links, cx.now);
         if is_too_slow && replicas.hosts_mut().is_some_and(|host| host.hand_over(RaftGroupId::META)) {
             self.granter.hands_over(cx.now);
-            let text = "the other members answer this one too slowly: another one is asked to lead the metadata";
+            let text =
+                "the other members respond too slowly to this one: transferring leadership of the metadata group";
             cx.event(Severity::Warning, text.into());
         }
     }

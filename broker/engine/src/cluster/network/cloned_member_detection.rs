@@ -23,8 +23,8 @@ pub(super) enum IdentitySuspicion {
 impl IdentitySuspicion {
     pub(super) fn describe(self) -> &'static str {
         match self {
-            Self::StillHeard => "the member's present process is still heard",
-            Self::Denounced => "a member has found it to be a second process",
+            Self::StillHeard => "the member's current process is still reachable",
+            Self::Denounced => "another member has detected it as a duplicate process",
             Self::LacksWrites => "its disk lacks what the member has acknowledged",
             Self::UnknownBoot => "its disk does not know the member's latest boot",
             Self::Moved => "its disk was last used on another host or in another directory",

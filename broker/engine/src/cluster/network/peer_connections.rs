@@ -104,7 +104,7 @@ impl Cluster {
             Some(LinkOrigin::Accepted { from }) => format!("from {from}"),
             None => return,
         };
-        cx.event(Severity::Warning, format!("closing the peer link {with}: {reason}"));
+        cx.event(Severity::Warning, format!("closing the peer connection {with}: {reason}"));
         cx.outputs.push_back(Output::LinkClose { link, reason });
         self.link_down(link, cx);
     }
@@ -140,7 +140,7 @@ impl Cluster {
         let earlier: Vec<LinkId> =
             self.network.peers.greeted().filter(|(_, hello)| is_earlier(hello)).map(|(link, _)| link).collect();
         for link in earlier {
-            self.close_link(link, "the other side has started anew since".into(), cx);
+            self.close_link(link, "the peer has restarted".into(), cx);
         }
     }
 

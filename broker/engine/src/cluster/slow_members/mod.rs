@@ -74,7 +74,7 @@ impl SlowMemberDetector {
             Some(finding) => {
                 let (cause, detail) = (public_cause(finding), detail(finding));
                 let (name, advice) = (cause.name(), cause.advice());
-                let text = format!("this member is slow ({name}) and hands its leaderships over: {detail}; {advice}");
+                let text = format!("this member is slow ({name}) and transfers its leaderships: {detail}; {advice}");
                 cx.event(Severity::Warning, text);
             }
             None => cx.event(Severity::Info, "this member is no longer slow, and gets its leaderships back".into()),

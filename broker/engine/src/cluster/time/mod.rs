@@ -103,7 +103,7 @@ impl ClockMonitor {
         self.clocks.keep_only(|member| members.contains(&member));
         if let Some(by_ms) = self.clocks.compare(cx.own_clock(), count, cx.now) {
             let text = format!(
-                "the clocks of most members are {}: the time of queues follows them. See whether they are right",
+                "the clocks of most members are {}: queue timers follow them. Check the time service of their nodes",
                 in_words(by_ms)
             );
             cx.event(Severity::Warning, text);

@@ -57,8 +57,8 @@ impl DeadLetterPublisher<'_> {
         }
         if letters > 0 {
             let text = format!(
-                "exclusive queues end with their connection, and {letters} of the messages that they gave up are lost: the \
-                 queues of their dead-letter exchanges have not taken them within {} s",
+                "exclusive queues were deleted with their connection, and {letters} of their dead letters are lost: \
+                 the queues of their dead-letter exchanges have not accepted them within {} s",
                 LAND_WITHIN.as_secs()
             );
             self.cx.event(Severity::Warning, text);

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// `archive backup`.
 #[derive(Debug, Args)]
-#[command(after_help = "Only the member that leads the metadata answers, so give --to for each member.")]
+#[command(after_help = "Only the metadata leader responds, so give --to for each member.")]
 pub struct BackupArgs {
     /// The name of the backup. If the archive has one of this name, it stays as it is.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -33,7 +33,7 @@ pub struct BackupArgs {
 
 /// `archive release`.
 #[derive(Debug, Args)]
-#[command(after_help = "Only the member that leads the metadata answers, so give --to for each member.")]
+#[command(after_help = "Only the metadata leader responds, so give --to for each member.")]
 pub struct ReleaseArgs {
     /// The name of the backup.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -69,7 +69,7 @@ pub async fn backup(args: &BackupArgs) -> Result<(), Failure> {
                 backup.bytes
             );
             if backup.queues_behind.count > 0 {
-                println!("behind in it: {}", queues_text(&backup.queues_behind));
+                println!("queues that are behind: {}", queues_text(&backup.queues_behind));
             }
             return Ok(());
         }
@@ -79,7 +79,11 @@ pub async fn backup(args: &BackupArgs) -> Result<(), Failure> {
         }
         if since.elapsed() >= members.attempts.timeout {
             let problem = format!("backup {name:?} still waits for {}", waits_for.as_deref().unwrap_or("its point"));
-            return Err(Failure::new(ExitKind::Temporary, problem, "the cluster goes on; repeat to wait longer"));
+            return Err(Failure::new(
+                ExitKind::Temporary,
+                problem,
+                "the backup continues in the cluster; run the command again to wait longer",
+            ));
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -112,14 +116,14 @@ pub async fn hand_over(args: &HandOverArgs) -> Result<(), Failure> {
             (Some(HandOver { stage: HandedOver, .. }), false) => {
                 println!("handed over at {}; clients are refused", reported_point_text(status.last_point));
                 println!(
-                    "go on with `standby promote` at the standby, or undo it with `archive hand-over --take-back`"
+                    "continue with `standby promote` at the standby, or undo it with `archive hand-over --take-back`"
                 );
                 return Ok(());
             }
             (Some(HandOver { stage: GivenUp | TakenBack, message, .. }), false) => {
                 let problem =
                     format!("the cluster serves again: {}", message.as_deref().unwrap_or("it was taken back"));
-                return Err(Failure::new(ExitKind::Temporary, problem, "see that the archive is healthy, and repeat"));
+                return Err(Failure::new(ExitKind::Temporary, problem, "check that the archive is healthy, and retry"));
             }
             (None | Some(HandOver { stage: GivenUp | TakenBack, .. }), true) if status.superseded.is_none() => {
                 println!("the cluster serves clients");
@@ -128,7 +132,10 @@ pub async fn hand_over(args: &HandOverArgs) -> Result<(), Failure> {
             _ => refuse_superseded(status.superseded)?,
         }
         if Instant::now() >= until {
-            let why = ours.and_then(|it| it.message).or(status.message).unwrap_or("the store lacks its page".into());
+            let why = ours
+                .and_then(|it| it.message)
+                .or(status.message)
+                .unwrap_or("its index page is not in the bucket yet".into());
             let problem = format!("clients are refused, and the cluster has not finished: {why}");
             return Err(Failure::new(ExitKind::Temporary, problem, "run the command again, to wait longer"));
         }

@@ -51,7 +51,7 @@ impl<'a> ChosenPoint<'a> {
 
     fn shortfall(&self) -> Option<String> {
         let is_short = self.plan.short_ms > TOLERANCE_MS;
-        let short = is_short.then(|| format!("is {} s before the time asked for", self.plan.short_ms.div_ceil(1000)));
+        let short = is_short.then(|| format!("is {} s before the requested time", self.plan.short_ms.div_ceil(1000)));
         let behind = (self.behind.count > 0).then(|| {
             format!("has an earlier state of {} (Kafka transactions, if any, may be torn)", queues_text(&self.behind))
         });

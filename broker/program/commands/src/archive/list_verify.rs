@@ -40,7 +40,7 @@ pub fn verify(args: &ListArgs) -> Result<(), Failure> {
         Format::Json => println!("{:#}", json!({ "pages": found.pages, "bytes": found.bytes, "problems": problems })),
         Format::Text if problems.is_empty() => {
             println!(
-                "{} and all parts are whole: {} bytes before compression",
+                "{} and all parts are intact: {} bytes before compression",
                 counted(found.pages, "page"),
                 found.bytes
             );
@@ -99,10 +99,10 @@ fn as_text(head: &Head) -> Vec<(&'static str, String)> {
             let tail = head.newest.filter(|newest| newest.point > claim.point.point);
             let tail = match (tail, tail_archived) {
                 _ if claim.promotion == Promotion::Switchover => "none: nothing durable was lost".into(),
-                (Some(tail), true) => format!("archived, to {}: `restore lost-messages` brings it", text(tail)),
+                (Some(tail), true) => format!("archived, to {}: `restore lost-messages` restores it", text(tail)),
                 (None, true) => "archived, and empty".into(),
                 (Some(tail), false) => format!("archived in part, to {}", text(tail)),
-                (None, false) => "not archived yet: the former primary does that when it reaches the store".into(),
+                (None, false) => "not archived yet: the former primary does that when it reaches object storage".into(),
             };
             lines.push(("tail", tail));
         }

@@ -194,7 +194,7 @@ pub(crate) enum InvalidTime {
     Before1970,
     #[error("it has no zone: add Z for UTC, or an offset such as +01:00")]
     NoZone,
-    #[error("it is no time as in RFC 3339, such as 2026-12-24T09:41:07Z")]
+    #[error("it is not an RFC 3339 time, such as 2026-12-24T09:41:07Z")]
     Malformed,
 }
 

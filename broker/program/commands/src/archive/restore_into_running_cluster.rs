@@ -70,7 +70,7 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
 
     let lacks_tail = tail.is_some_and(|last| !is_tail_complete(&head) || plan.point.point < last);
     if lacks_tail && !args.origin.target.allow_partial {
-        let problem = "an earlier run of this restore began before the former primary had archived all that it had";
+        let problem = "an earlier run of this restore began before the former primary had archived all its messages";
         return Err(Failure::new(ExitKind::Data, problem, "restore under another name, which then gets all of it"));
     }
 
@@ -173,7 +173,7 @@ pub(super) fn failover_in(archive: &Archive, head: &Head, allow_partial: bool) -
         return Err(Failure::new(
             ExitKind::Temporary,
             format!("the former primary has not archived all that it had after {}", time_text(claim.point.time_ms)),
-            "start it, let it reach the store, and repeat; --allow-partial brings what the archive has so far",
+            "start it, let it reach object storage, and repeat; --allow-partial restores what the archive has so far",
         ));
     }
     let claimed = archive.plan(head, &Target::Point(claim.point.point), true).map_err(failure)?;

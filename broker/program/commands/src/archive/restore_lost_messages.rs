@@ -199,7 +199,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     let pending_before: usize = all.iter().map(Transfer::pending).sum();
     if !args.list_only {
         if !args.skip_missing && all.iter().any(|it| it.has_transactions && !it.progress.exists) {
-            check_none_missing(&all, "nothing was appended, since transactions would return in part")?;
+            check_none_missing(&all, "nothing was appended, since transactions would be restored only in part")?;
         }
         runtime.block_on(append(&mut all, &mut members))?;
         if !args.skip_missing {
@@ -225,7 +225,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     chosen.add_to(&mut result, &mut in_words);
     left_out.add_to(&mut result, &mut in_words);
     if all.iter().any(|it| it.has_transactions) && (args.queue.is_some() || args.skip_missing || args.allow_partial) {
-        in_words += "\nwith --queue, --skip-missing or --allow-partial, a transaction can return in part";
+        in_words += "\nwith --queue, --skip-missing or --allow-partial, a transaction may be restored only in part";
     }
     if !is_tail_complete(&head) {
         in_words += "\nthe former primary may have more: repeat this once it has archived all";

@@ -99,7 +99,7 @@ pub fn standby(command: &StandbyCommand) -> Result<(), Failure> {
         let follows = progress.order.as_ref().is_some_and(|order| order.until == Until::Promoted);
         if !follows && progress.promotion.is_none() {
             let remedy = "give the member with `source.standby: true` in its configuration and an empty directory";
-            return Err(Failure::new(ExitKind::Config, format!("{} is no standby", standby.to), remedy));
+            return Err(Failure::new(ExitKind::Config, format!("{} is not a standby", standby.to), remedy));
         }
         match command {
             StandbyCommand::Status(_) => Ok(progress),
@@ -122,7 +122,7 @@ async fn promote(args: &PromoteArgs, member: &mut ClusterClient) -> Result<Sourc
     let mut progress = member.call(|| calls::ApplySource { body: body.clone() }).await?;
     let (mut since, mut bytes_read) = (Instant::now(), progress.bytes_read);
     while progress.stage != SourceStage::Done {
-        let why = progress.message.clone().unwrap_or("it is founding the cluster".into());
+        let why = progress.message.clone().unwrap_or("it is bootstrapping the cluster".into());
         let refused = |remedy| Failure::new(ExitKind::Data, format!("the standby is not promoted: {why}"), remedy);
         if progress.trouble == Some(SourceProblem::NeedsAllowPartial) {
             cancel(member).await?;
@@ -184,7 +184,7 @@ fn as_text(progress: &SourceProgress) -> Vec<String> {
                 (progress.cluster_id.as_deref().unwrap_or_default(), progress.founded_at_ms.map(time_text));
             let lost = match progress.promotion {
                 Some(Promotion::Switchover) => "nothing durable was lost",
-                _ => "what came later is lost here; `restore lost-messages` brings it once it is archived",
+                _ => "later messages are missing here; `restore lost-messages` restores them once they are archived",
             };
             vec![
                 format!("promoted to cluster {cluster} at {}, from {point} of {source}", at.unwrap_or_default()),
@@ -214,7 +214,7 @@ fn as_text(progress: &SourceProgress) -> Vec<String> {
         lines.push("the primary has handed over: `standby promote` loses nothing".into());
     }
     if progress.unfenced {
-        lines.push("the store lacks the claim, so the former primary may still serve".into());
+        lines.push("the bucket has no fencing record, so the former primary may still serve".into());
     }
     lines.extend(progress.message.clone());
     lines

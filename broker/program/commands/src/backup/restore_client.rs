@@ -51,7 +51,7 @@ pub struct RestoreClient {
 }
 
 pub fn unreadable(error: RestoreError) -> Failure {
-    Failure::new(ExitKind::Data, error.to_string(), "use another copy or disk; what was sent is whole")
+    Failure::new(ExitKind::Data, error.to_string(), "use another copy or disk; the data sent so far is intact")
 }
 
 /// Adds the likely cause if a step was refused because its name is taken.
@@ -77,7 +77,7 @@ fn call(step: &RestoreStep) -> calls::RestoreInPlace {
 pub fn refuse_incomplete(meta: &MetaMachine, queue: &QueueInfo) -> Result<(), Failure> {
     if meta.is_being_restored(&queue.vhost, &queue.name) {
         let what = format!("queue '{}' in vhost '{}'", queue.name, queue.vhost);
-        let problem = format!("{what} was itself being restored at the cut, and is there in part");
+        let problem = format!("{what} was itself being restored when the backup was taken, and is incomplete");
         return Err(Failure::new(ExitKind::Data, problem, "use another backup, or restore other queues"));
     }
     Ok(())
@@ -224,7 +224,7 @@ impl RestoreClient {
                     Ok(answer) if answer.complete == Some(true) => break,
                     // A forced recovery has made the offsets of the new stream jump.
                     Ok(answer) if answer.messages == Some(there) => {
-                        let problem = format!("'{}' takes no messages after the first {there}", target.name);
+                        let problem = format!("'{}' accepts no messages after the first {there}", target.name);
                         return Err(Failure::new(ExitKind::Config, problem, "abandon the restore, and begin again"));
                     }
                     Ok(answer) => there = answer.messages.unwrap_or_default(),
@@ -265,7 +265,7 @@ impl RestoreClient {
                 (last, seen) = (Instant::now(), there);
             }
             if last.elapsed() >= self.members.attempts.timeout {
-                let why = format!("queue '{}' does not get on, which another loader brings", target.name);
+                let why = format!("queue '{}', which another loader restores, makes no progress", target.name);
                 return Err(self.members.timed_out(&why));
             }
             sleep(RETRY_EVERY).await;
@@ -287,7 +287,7 @@ impl RestoreClient {
                 None => sleep(RETRY_EVERY).await,
             }
         }
-        Err(self.members.timed_out("the loader that reads the metadata or Kafka's groups does not get on"))
+        Err(self.members.timed_out("the loader that reads the metadata or Kafka's groups makes no progress"))
     }
 
     pub async fn machine_version(&mut self) -> Result<MachineVersion, Failure> {

@@ -100,7 +100,8 @@ fn refuse_missing(manifest: &Manifest, is_needed: impl Fn(&str) -> bool) -> Resu
 }
 
 fn being_deleted(queue: &QueueEntry) -> Failure {
-    let problem = format!("queue '{}' in vhost '{}' was being deleted at the cut", queue.name, queue.vhost);
+    let problem =
+        format!("queue '{}' in vhost '{}' was being deleted when the backup was taken", queue.name, queue.vhost);
     Failure::new(ExitKind::Data, problem, "use another backup")
 }
 
@@ -176,7 +177,7 @@ async fn begin(
 }
 
 fn damaged(error: RestoreError) -> Failure {
-    Failure::new(ExitKind::Data, error.to_string(), "use the copy of another member; what was sent is whole")
+    Failure::new(ExitKind::Data, error.to_string(), "use the copy of another member; the data sent so far is intact")
 }
 
 struct HoldCopies {
@@ -211,7 +212,7 @@ impl HoldCopies {
             return Err(Failure::new(
                 ExitKind::Data,
                 problem,
-                format!("it takes that of {}", group.holders.join(" or ")),
+                format!("the copy of {} is needed", group.holders.join(" or ")),
             ));
         };
         Ok(self.own.get_mut(reader))

@@ -286,7 +286,7 @@ pub async fn abandon(args: &AbandonArgs) -> Result<(), Failure> {
         None => format!("vhost '{}'", args.vhost),
     };
     match take_out(&mut loader, args).await? {
-        true => println!("what was restored of {what} is taken out"),
+        true => println!("the partial restore of {what} is removed"),
         false => println!("nothing was done: no restore of {what} is under way"),
     }
     Ok(())

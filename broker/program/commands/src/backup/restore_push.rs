@@ -119,8 +119,9 @@ impl Retries {
 }
 
 /// The remedy if a member does not answer.
-pub const SEE_THE_ADDRESS: &str = "see that --to is the admin API of a member that runs (listeners.admin in its configuration, \
-     port 5690 by default), then run it again: it goes on from there";
+pub const SEE_THE_ADDRESS: &str = "check that --to is the admin API of a running member (listeners.admin in its \
+                                   configuration, port 5690 by default), then run it again: it resumes where it \
+                                   stopped";
 
 /// Host and port in the URL of a member's admin API.
 ///
@@ -175,7 +176,7 @@ struct Pusher {
 }
 
 fn damaged(problem: String) -> Failure {
-    let remedy = "push the copies of other members: the restore goes on unless it needs what only this file has";
+    let remedy = "push the copies of other members: the restore continues unless it needs what only this file has";
     Failure::new(ExitKind::Data, problem, remedy)
 }
 
@@ -228,7 +229,7 @@ impl Pusher {
                 return Ok(here);
             }
             if !std::mem::replace(&mut told, true) {
-                self.tell("other copies come first; this one waits, in case that one of them is damaged");
+                self.tell("other copies come first; this one waits, in case one of them is damaged");
             }
             sleep(RETRY_EVERY).await;
         }
@@ -291,8 +292,8 @@ impl Pusher {
             400 => (ExitKind::Data, "use another copy of the manifest"),
             409 if health.is_some_and(|health| health.cluster_id.is_some()) => (
                 ExitKind::Config,
-                "give --to a member with an empty directory; into a cluster that runs, `restore queue` and `restore vhost` bring \
-                 parts of a backup",
+                "give --to a member with an empty directory; for a running cluster, use `restore queue` or `restore \
+                 vhost`",
             ),
             _ => (
                 ExitKind::Temporary,
@@ -303,7 +304,7 @@ impl Pusher {
     }
 
     fn timed_out(&self, why: &str) -> Failure {
-        let problem = format!("nothing got on for {} seconds: {why}", self.attempts.timeout.as_secs());
+        let problem = format!("no progress for {} seconds: {why}", self.attempts.timeout.as_secs());
         Failure::new(ExitKind::Unavailable, problem, SEE_THE_ADDRESS)
     }
 

@@ -24,8 +24,8 @@ pub fn verify(dir: &Path, manifest: &Path, member: Option<&str>, as_json: bool) 
         None => Ok(()),
         Some(first) => Err(Failure::new(
             ExitKind::Data,
-            format!("{} is not what was backed up of member {}: {first}", dir.display(), member.name),
-            "use the copy of another member: every group is on two at least; nothing was changed",
+            format!("{} does not match the backup of member {}: {first}", dir.display(), member.name),
+            "use the copy of another member: every group is on at least two; nothing was changed",
         )),
     }
 }
@@ -52,7 +52,7 @@ fn report(manifest: &Manifest, member: &MemberEntry, problems: &[Problem], as_js
     if problems.is_empty() {
         let (files, messages) = (counted(member.files.len(), "file"), counted(messages, "message"));
         println!(
-            "backup {}, member {}: {files}, {} and {messages} are as the manifest says",
+            "backup {}, member {}: {files}, {} and {messages} match the manifest",
             manifest.id,
             member.name,
             counted(queues.len(), "queue")

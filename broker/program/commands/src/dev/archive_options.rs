@@ -57,7 +57,7 @@ impl ArchiveArgs {
         }
         let keys = encryption.as_ref().map(|it| it.read()).transpose().map_err(unusable)?;
         if let Some(Err(error)) = keys.filter(|_| own.is_some()).map(|keys| keys.check_active()) {
-            return refused(error.to_string(), "name the key that writes with --active-key");
+            return refused(error.to_string(), "name the key that encrypts new objects with --active-key");
         }
         if let Some(dir) = own.as_ref().and_then(|store| store.directory())
             && let Err(error) = std::fs::create_dir_all(&dir)

@@ -112,7 +112,7 @@ impl Supervisor {
             WatchEnd::AllEnded => Err(Failure::new(
                 ExitKind::Unavailable,
                 "all members have ended",
-                "look at their messages above; --respawn starts members again by itself",
+                "look at their messages above; --respawn restarts members automatically",
             )),
         }
     }

@@ -185,7 +185,9 @@ impl Cluster {
             Err(error) => {
                 let (option, error) = (self.role.option(), one_line(&error.to_string()));
                 let advice = match error.contains("certificate") {
-                    true => format!("name the certificate's authority with {option}-ca, and use a host that it is for"),
+                    true => format!(
+                        "name the certificate's CA with {option}-ca, and use a host that the certificate is valid for"
+                    ),
                     false => format!("check the scheme, host and port of {option}: it is the management API's address"),
                 };
                 Err(Failure::new(ExitKind::Unavailable, format!("{}: {error}", self.address), advice))
@@ -227,7 +229,7 @@ impl Cluster {
                 let advice = format!("name an administrator in {option}, and {}", self.role.password_advice());
                 Failure::new(
                     ExitKind::Config,
-                    format!("{} refuses the log-in: {}", self.address, answer.reason()),
+                    format!("{} refuses the login: {}", self.address, answer.reason()),
                     advice,
                 )
             }

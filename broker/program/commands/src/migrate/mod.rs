@@ -48,8 +48,8 @@ use shovels::{Shovels, SourceAddress};
 
 /// The options of `migrate`. They may hold passwords, so they have no `Debug`.
 #[derive(Args)]
-#[command(after_help = "Passwords may also be in HOLDFAST_FROM_PASSWORD and HOLDFAST_TO_PASSWORD. \
-    The exit code is 1 if messages or definitions are left that should have come over.")]
+#[command(after_help = "Passwords may also be in HOLDFAST_FROM_PASSWORD and HOLDFAST_TO_PASSWORD. The exit code is 1 \
+                        if messages or definitions are left that should have been migrated.")]
 pub struct MigrateArgs {
     /// RabbitMQ's management API with an administrator, such as https://admin@rabbit.example.com:15671.
     #[arg(long, value_name = "URL")]
@@ -155,7 +155,7 @@ pub async fn migrate(args: &MigrateArgs) -> Result<bool, Failure> {
 fn is_wanted(task: &str) -> bool {
     let mut answer = String::new();
     if std::io::stdin().is_terminal() {
-        eprint!("Go on, and {task}? [y/N] ");
+        eprint!("Continue, and {task}? [y/N] ");
         let _ = std::io::stdin().read_line(&mut answer);
     }
     let is_yes = ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());

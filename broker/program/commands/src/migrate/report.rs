@@ -21,11 +21,11 @@ pub enum Section {
 impl Section {
     fn title(self) -> &'static str {
         match self {
-            Self::Same => "Comes over as it is",
+            Self::Same => "Migrated unchanged",
             Self::Differs => "Differs",
             Self::Unsupported => "Not supported",
             Self::Undrained => "Cannot be drained",
-            Self::NotImported => "Not imported, although the dry run took it",
+            Self::NotImported => "Not imported, although the dry run accepted it",
         }
     }
 }
@@ -145,7 +145,7 @@ mod tests {
         report
             .complete([queue("b"), queue("log"), queue("a"), Name::global("users", "app")].into_iter().chain(bindings));
         let expected = "
-Comes over as it is
+Migrated unchanged
   users: app
   queues in /: a, b
   bindings in \"my shop\": 2

@@ -70,8 +70,8 @@ impl Blocker {
     pub fn explanation(self) -> &'static str {
         match self {
             Self::Stream => {
-                "Streams come over empty, and their offsets begin at 0. Let readers finish in the old cluster, and drop \
-                 the offsets that they have stored."
+                "Streams are created empty, and their offsets begin at 0. Let readers finish in the old cluster, and \
+                 drop the offsets that they have stored."
             }
             Self::Exclusive => {
                 "Exclusive queues belong to one connection, whose client declares a new one in Holdfast."
@@ -266,7 +266,7 @@ fn add_queue(name: &QueueName, old: &Queue, new: &Queue, consumers: Option<u64>,
         add(why, Some(counted(count, "consumer")));
     }
     if let Some(ms) = new.limit("message-ttl") {
-        add("The time to live of moved messages begins anew, so they expire or are retried later.", seconds(ms));
+        add("The TTL of moved messages restarts, so they expire or are retried later.", seconds(ms));
     }
     if let Some(ms) = new.limit("expires") {
         let why = "Holdfast deletes this queue with the moved messages, unless a consumer comes within this time. \
@@ -277,12 +277,13 @@ fn add_queue(name: &QueueName, old: &Queue, new: &Queue, consumers: Option<u64>,
         add("This queue has a length limit. It is drained when its messages fit, so that none is pushed out.", None);
     }
     if let Some(limit) = old.limit("delivery-limit") {
-        let why = "A message that a failed shovel gives back to RabbitMQ counts as delivered there. In Holdfast the count \
-                   of deliveries begins anew.";
+        let why = "A message that a failed shovel gives back to RabbitMQ counts as delivered there. In Holdfast the \
+                   delivery count restarts.";
         add(why, Some(format!("limit {limit}")));
     } else if old.count("delivery_limit").is_some() && new.setting("delivery-limit").is_none() {
         add(
-            "RabbitMQ 4 gives a message up after 20 deliveries. Holdfast has no limit unless `delivery-limit` sets one.",
+            "RabbitMQ 4 drops or dead-letters a message after 20 deliveries. Holdfast has no limit unless \
+             `delivery-limit` sets one.",
             None,
         );
     }

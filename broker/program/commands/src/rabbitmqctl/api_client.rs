@@ -92,7 +92,7 @@ impl Api {
                 let reason = body["reason"].as_str().or(body["error"].as_str());
                 Err(CommandError {
                     code: FAILED,
-                    message: reason.unwrap_or("the member gave a wrong answer").to_owned(),
+                    message: reason.unwrap_or("the member returned an unexpected response").to_owned(),
                 })
             }
         }

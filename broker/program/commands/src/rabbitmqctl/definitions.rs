@@ -59,7 +59,7 @@ async fn import(api: &Api, file: &str) -> Result<(), CommandError> {
 /// Says why an import has failed, with a line for each refused object.
 pub(crate) fn refusal(answer: &Json) -> String {
     let Some(refused) = answer["refused"].as_array() else {
-        return answer["reason"].as_str().unwrap_or("the member gave a wrong answer").to_owned();
+        return answer["reason"].as_str().unwrap_or("the member returned an unexpected response").to_owned();
     };
     let line = |object: &Json| {
         let keys = ["vhost", "component", "name", "user", "source", "destination", "routing_key"];

@@ -84,7 +84,7 @@ pub async fn check(args: &CtlArgs, api: &Api, config: &Config) -> Result<(u8, St
             (format!("Asking node {node} to report its protocol listeners"), listeners(node, config))
         }
         ("check_port_listener", [port]) => {
-            let port: u16 = port.parse().map_err(|_| CommandError::usage(format!("{port} is no port")))?;
+            let port: u16 = port.parse().map_err(|_| CommandError::usage(format!("{port} is not a port")))?;
             api.health().await?;
             (format!("Asking node {node} if there's an active listener on port {port}"), on_port(port, node, config))
         }

@@ -109,7 +109,7 @@ impl CommandError {
 
     /// For a command line that fits the table of commands, and none of the command's forms.
     fn other_arguments(args: &CtlArgs) -> Self {
-        Self::usage(format!("{} has other arguments: see --help", args.command))
+        Self::usage(format!("wrong arguments for {}: see --help", args.command))
     }
 }
 

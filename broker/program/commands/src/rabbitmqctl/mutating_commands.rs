@@ -150,7 +150,7 @@ pub fn hash_password(args: &CtlArgs) -> Result<String, CommandError> {
     if password.is_empty() {
         return Err(CommandError::usage("the password is empty"));
     }
-    let salt = random_u64().map_err(|error| CommandError::failed(format!("cannot draw a salt: {error}")))? as u32;
+    let salt = random_u64().map_err(|error| CommandError::failed(format!("cannot generate a salt: {error}")))? as u32;
     let hash = STANDARD.encode(salted_sha256(salt.to_be_bytes(), password.as_bytes()));
     Ok(match args.formatter {
         Formatter::Json => format!("{}\n", json!({ "result": "ok", "value": hash })),
@@ -197,7 +197,7 @@ fn watermark(wanted: &[&str]) -> Result<WantedWatermark, CommandError> {
         _ => None,
     };
     body.ok_or_else(|| {
-        CommandError::usage("name a part of the memory, such as 0.4, or `absolute` and a size, such as 2GB")
+        CommandError::usage("give a fraction of the memory, such as 0.4, or `absolute` and a size, such as 2GB")
     })
 }
 

@@ -51,7 +51,7 @@ async fn await_spare_replicas(node: &str, api: &Api, timeout: Duration) -> Resul
             Err(problem) => problem.message,
         };
         if Instant::now() >= until {
-            return Err(CommandError { code: UNAVAILABLE, message: format!("time is up:\n{why}") });
+            return Err(CommandError { code: UNAVAILABLE, message: format!("timed out:\n{why}") });
         }
         tokio::time::sleep(RETRY_AFTER).await;
     }

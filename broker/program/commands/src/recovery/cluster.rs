@@ -109,7 +109,7 @@ fn nothing_there(dir: &Path) -> Failure {
     Failure::new(
         ExitKind::Data,
         format!("{} belongs to no cluster: there is nothing in it to recover", dir.display()),
-        "leave it out; a member with an empty directory joins anew by itself",
+        "leave it out; a member with an empty directory rejoins automatically",
     )
 }
 
@@ -242,12 +242,12 @@ impl Planned {
         let mut out = format!("cluster {}, epoch {}\n\ndisks that are here\n", plan.cluster_id, plan.epoch);
         for disk in &plan.disks {
             let what = match disk.role {
-                Role::GoesOn if plan.is_needed => "goes on in the new epoch".to_owned(),
+                Role::GoesOn if plan.is_needed => "continues in the new epoch".to_owned(),
                 Role::GoesOn => "up to date enough to start".to_owned(),
                 Role::Stale => {
                     format!("OUTDATED: of epoch {}; an earlier recovery continued without it; not used", disk.epoch)
                 }
-                Role::Unknown => "not used: the metadata that are left do not know this member".to_owned(),
+                Role::Unknown => "not used: the remaining metadata does not list this member".to_owned(),
             };
             let _ = writeln!(out, "  {}: {what}", name_of(disk.name.as_deref(), disk.member));
         }
@@ -285,17 +285,17 @@ impl Planned {
         let gone_on = match plan.groups.iter().any(|group| matches!(group.outcome, Outcome::Overtaken { .. })) {
             false => String::new(),
             true => format!(
-                "This recovery was begun before, and members that wait for their part have gone on since. To keep what they\n\
-                 have confirmed, plan anew without the disks that it was carried out on, and give those members empty ones\n\
-                 (what these held before is in {OLD_JOURNAL}{}). To lose it:\n",
+                "This recovery was begun before, and members that have not applied it have served since. To keep what \
+                 they\nhave confirmed, plan again without the disks that it was carried out on, and give those \
+                 members empty ones\n(what these held before is in {OLD_JOURNAL}{}). To lose it:\n",
                 plan.epoch
             ),
         };
         let absent = match plan.absent.is_empty() {
             true => String::new(),
             false => format!(
-                "Make sure that {} never run again on their old disks: a majority of them would go on\nconfirming what this \
-                 cluster never hears of. ",
+                "Make sure that {} never run again on their old disks: a majority of them would keep\nconfirming \
+                 messages that this cluster never gets. ",
                 plan.absent.join(", ")
             ),
         };
@@ -362,7 +362,7 @@ fn outcome_in_words(group: &GroupPlan, until: &str, member: &dyn Fn(u64) -> Stri
         Outcome::Whole => {
             "nothing lost: no majority is here, but nothing can have been confirmed without those that are".into()
         }
-        Outcome::Unborn => "never came to be: there is nothing to lose".to_owned(),
+        Outcome::Unborn => "never created: there is nothing to lose".to_owned(),
         Outcome::Unknown => format!(
             "MAY BE LOST: what was confirmed after {until}. The voters that could have confirmed more are not here ({})",
             away.join(", ")
@@ -382,12 +382,15 @@ fn outcome_in_words(group: &GroupPlan, until: &str, member: &dyn Fn(u64) -> Stri
             "MAY BE LOST: what the copy of {} lacks of the others, from which it has diverged",
             member(group.source)
         ),
-        Outcome::NoCopy => "LOST: no copy that can be used is here; the queues begin anew, empty".to_owned(),
-        Outcome::Deleted => "deleted, as the metadata knows: not carried over".to_owned(),
+        Outcome::NoCopy => "LOST: no copy that can be used is here; the queues restart empty".to_owned(),
+        Outcome::Deleted => "deleted according to the metadata: not carried over".to_owned(),
         Outcome::Overtaken { by, index } => {
             let beyond =
                 group.position.map_or_else(|| "everything".to_owned(), |_| format!("what was confirmed after {until}"));
-            format!("MAY BE LOST: {beyond}. {} has gone on to entry {index} since this recovery was begun", member(*by))
+            format!(
+                "MAY BE LOST: {beyond}. {} has advanced to entry {index} since this recovery was begun",
+                member(*by)
+            )
         }
     }
 }
@@ -419,19 +422,15 @@ fn group_in_words(group: &GroupPlan, plan: &Plan) -> String {
                 group.needs_manual_decision(false, is_metadata_whole),
                 group.needs_manual_decision(true, is_metadata_whole),
             ) {
-                (None, None) => "its policy lets the operator go ahead without a person".into(),
-                (None, Some(_)) => {
-                    "its policy lets the operator go ahead without a person when members have failed".into()
-                }
-                (Some(_), None) => {
-                    "its policy lets the operator go ahead without a person when members were stopped".into()
-                }
-                (Some(why), Some(_)) => format!("a person decides: {why}"),
+                (None, None) => "its policy allows automatic recovery".into(),
+                (None, Some(_)) => "its policy allows automatic recovery when members have failed".into(),
+                (Some(_), None) => "its policy allows automatic recovery when members were stopped".into(),
+                (Some(why), Some(_)) => format!("needs manual approval: {why}"),
             },
         );
     }
     if is_needed && group.position.is_some() && group.outcome != Outcome::Deleted {
-        line(format!("goes on from the copy of {}, which ends with {until}", member(group.source)));
+        line(format!("continues from the copy of {}, which ends with {until}", member(group.source)));
     }
     for copy in &group.copies {
         // The line above already describes the replica from which the group continues. That replica gets a line of its

@@ -85,7 +85,7 @@ pub fn recover_queues(command: &RecoverQueuesCommand) -> Result<bool, Failure> {
             runtime.block_on(args.ask(calls::ApplyQueueRecovery { body }))?;
             match args.output {
                 Format::Json => println!("{:#}", json!({ "planHash": plan_hash })),
-                Format::Text => println!("done: the queues serve as soon as their copies are written anew"),
+                Format::Text => println!("done: the queues serve as soon as their replicas are rewritten"),
             }
             Ok(true)
         }
@@ -120,8 +120,8 @@ impl QueuesArgs {
 
 fn as_text(answer: &QueueRecoveryPlan) -> Result<String, Failure> {
     let plan: QueuePlan = serde_json::from_value(answer.plan.clone()).map_err(|error| {
-        let problem = format!("the answer does not fit: {error}");
-        Failure::new(ExitKind::Data, problem, "use the program of the cluster's version")
+        let problem = format!("cannot parse the response: {error}");
+        Failure::new(ExitKind::Data, problem, "use the binary of the cluster's version")
     })?;
     let mut out = String::new();
     plan.groups.iter().for_each(|group| out.push_str(&group_in_words(group)));
@@ -144,7 +144,8 @@ fn as_text(answer: &QueueRecoveryPlan) -> Result<String, Failure> {
     } else {
         let _ = writeln!(
             out,
-            "\nTo go on so, run `holdfast-broker recover queues apply` with the same options and\n  --plan-hash {}",
+            "\nTo apply this plan, run `holdfast-broker recover queues apply` with the same options and\n \
+             --plan-hash {}",
             plan.hash()
         );
     }
@@ -183,22 +184,22 @@ fn group_in_words(group: &RaftGroupRecoveryPlan) -> String {
     }
     let source = &group.source_name;
     line(match &group.outcome {
-        Outcome::Whole => format!("goes on from the copy of {source}; nothing that was confirmed is lost"),
+        Outcome::Whole => format!("continues from the copy of {source}; nothing that was confirmed is lost"),
         Outcome::Behind { committed } => {
-            format!("goes on from the copy of {source}; LOST: what was committed after it, up to entry {committed}")
+            format!("continues from the copy of {source}; LOST: what was committed after it, up to entry {committed}")
         }
         Outcome::Damaged => {
             let lost: u64 = group.queues.iter().map(|queue| queue.unreadable).max().unwrap_or(0);
             format!(
-                "goes on from the copy of {source}; LOST: {lost} older messages that it lacks; MAY BE LOST: what was confirmed \
-                 after its end"
+                "continues from the copy of {source}; LOST: {lost} older messages that it lacks; MAY BE LOST: what \
+                 was confirmed after its end"
             )
         }
-        Outcome::NoCopy => format!("LOST: no copy that can be used is left; begins anew on {source}, empty"),
-        _ => format!("goes on from the copy of {source}; MAY BE LOST: what was confirmed after its end"),
+        Outcome::NoCopy => format!("LOST: no copy that can be used is left; restarts on {source}, empty"),
+        _ => format!("continues from the copy of {source}; MAY BE LOST: what was confirmed after its end"),
     });
     if group.may_return {
-        line("with the replicas that do not answer it would have a majority again, and lose nothing".into());
+        line("it would regain quorum and lose nothing if the unavailable replicas returned".into());
     }
     out
 }

@@ -59,7 +59,7 @@ pub(super) async fn open(
         }
     } else if account.is_given && !defines_users && !exists(&api, &account).await {
         tracing::warn!(
-            "the default user, password and virtual host count only at the first start, and the data has others: \
+            "the default user, password and virtual host apply only at the first start, and the stored ones differ: \
              change them with rabbitmqctl, or start with an empty volume"
         );
     }
@@ -105,7 +105,8 @@ async fn persist<F: Future<Output = Result<(), CommandError>>>(step: impl Fn() -
 
 async fn bootstrap(api: &Api, account: &Account) -> Result<(), CommandError> {
     // The id is also the cluster's name, by which federation tells clusters apart.
-    let random = random_u64().map_err(|error| CommandError::failed(format!("cannot draw a cluster id: {error}")))?;
+    let random =
+        random_u64().map_err(|error| CommandError::failed(format!("cannot generate a cluster id: {error}")))?;
     let body = Bootstrap {
         cluster_id: api.health().await?.cluster_id.unwrap_or_else(|| format!("single-{random:016x}")),
         members: vec![ExpectedMember { name: MEMBER.into(), address: PEER_ADDRESS.into(), zone: None }],

@@ -92,7 +92,7 @@ impl Conf {
             let Some((key, value)) = pair.filter(|(key, _)| is_key(key)) else {
                 return Err(Failure::new(
                     ExitKind::Config,
-                    format!("{place} is no setting"),
+                    format!("{place} is not a setting"),
                     "write `key = value`, or `#` before a comment",
                 ));
             };

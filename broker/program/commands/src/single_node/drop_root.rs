@@ -19,7 +19,7 @@ use super::prepare_data_dir::is_marked;
 pub(super) fn continue_as(user: u32, data_dir: &Path) -> Failure {
     // Some file systems have no owners. The new process finds out whether it can write.
     if let Err(error) = take_ownership(data_dir, user) {
-        tracing::warn!("cannot give {} to user {user}: {error}", data_dir.display());
+        tracing::warn!("cannot change the owner of {} to user {user}: {error}", data_dir.display());
     }
     lossy_stderr_writer::flush();
     let mut words = std::env::args_os();

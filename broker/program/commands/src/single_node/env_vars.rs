@@ -18,7 +18,7 @@ pub(super) const ROUTES: [&str; 2] = ["bulk-delete", "without-permissions"];
 /// The limit of AMQP for the name of a virtual host. It is ample for the other values.
 pub(super) const MAX_BYTES: usize = 255;
 
-const NO_TLS: &str = "remove it: a single member has no TLS, `holdfast-broker run --config` has";
+const NO_TLS: &str = "remove it: a single member has no TLS; for TLS, use `holdfast-broker run --config`";
 /// Beginnings of names that RabbitMQ's image refuses too, and what to do instead. A member that only warned of them
 /// would be less protected than its user believes. All others must not stop the start.
 const REFUSED: [(&str, &str); 5] = [

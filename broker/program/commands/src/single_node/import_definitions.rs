@@ -80,7 +80,7 @@ impl DefinitionsFile {
         let outline: Outline = serde_json::from_str(&text).map_err(|error| {
             // Only an error of this kind quotes the file, which has passwords.
             let why = match error.is_data() {
-                true => format!("line {} has something else in place of an object with lists", error.line()),
+                true => format!("line {} is not an object with lists", error.line()),
                 false => error.to_string(),
             };
             let problem = format!("{} holds no valid definitions: {why}", path.display());

@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn a_mistake_is_named_with_its_line_and_without_its_value() {
         let cases = [
-            ("\r\ndefault_pass: secret=", "f, line 2 is no setting"),
+            ("\r\ndefault_pass: secret=", "f, line 2 is not a setting"),
             ("default_pass = secret$(UNSET)", "the variable UNSET is not set"),
             ("default_pass = #secret", "default_pass has no valid value"),
             ("listeners.tcp.default = secret", "line 1: listeners.tcp.default"),

@@ -75,7 +75,7 @@ async fn free(management: &Management, caller: &Caller, kind: &str, vhost: Strin
     caller.sees(&vhost)?;
     let Some(kind) = MemoryKind::named(kind) else {
         let known: Vec<&str> = MemoryKind::all().map(|(_, name)| name).collect();
-        return Err(Refusal::bad(format!("'{kind}' is no kind of holding; use one of {}", known.join(", "))));
+        return Err(Refusal::bad(format!("'{kind}' is not a kind of holding; use one of {}", known.join(", "))));
     };
     if kind.ends_with_connections() {
         let mut clients = management.clients().await?.clients;

@@ -117,7 +117,8 @@ impl Imported {
         };
         let [place, why] = ["place", "reason"].map(|key| first[key].as_str().unwrap_or_default());
         let (refused, taken) = (self.not_taken, self.taken);
-        let reason = format!("{refused} objects could not be taken, {taken} were. The first is {place}: {why}");
+        let reason =
+            format!("{refused} objects could not be imported, {taken} were. The first failure is {place}: {why}");
         let (status, error) = match self.may_succeed_later {
             true => (StatusCode::SERVICE_UNAVAILABLE, "service_unavailable"),
             false => (StatusCode::BAD_REQUEST, "bad_request"),

@@ -27,7 +27,7 @@ pub(crate) struct Definitions {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InvalidDefinitions {
-    #[error("the definitions are no JSON object: {0}")]
+    #[error("the definitions are not a JSON object: {0}")]
     NoObject(serde_json::Error),
     #[error("{list}[{at}] {why}")]
     Entry { list: String, at: usize, why: InvalidEntry },
@@ -102,7 +102,7 @@ fn check(entry: &str) -> Result<(), InvalidEntry> {
 fn places_of_values(text: &str) -> Result<BTreeMap<String, Range<usize>>, serde_json::Error> {
     // The error of the parser would quote all of a text.
     if text.trim_start().starts_with('"') {
-        return Err(Error::custom("they are a text"));
+        return Err(Error::custom("they are a string"));
     }
     let mut json = Deserializer::from_str(text);
     let places = json.deserialize_map(ValueRanges(text))?;
@@ -163,10 +163,10 @@ mod tests {
             (json!({ "users": [vec![json!({ "": 0 }); 10_000]] }).to_string(), "users[0] has so many"),
             (json!({ "users": ["a".repeat(MAX_OBJECT_BYTES)] }).to_string(), "has more than 1024 KiB"),
             (format!("{{{}}}", keys.join(",")), "more than 1000 keys"),
-            (r#"{"queues": [{},]}"#.to_owned(), "no JSON object"),
-            ("{} {}".to_owned(), "no JSON object"),
-            ("[]".to_owned(), "no JSON object"),
-            (r#""text""#.to_owned(), "no JSON object"),
+            (r#"{"queues": [{},]}"#.to_owned(), "not a JSON object"),
+            ("{} {}".to_owned(), "not a JSON object"),
+            ("[]".to_owned(), "not a JSON object"),
+            (r#""text""#.to_owned(), "not a JSON object"),
         ];
         for (text, why) in cases {
             let error = Definitions::new(text).unwrap_err().to_string();

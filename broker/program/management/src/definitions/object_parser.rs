@@ -72,7 +72,7 @@ pub(crate) fn declared(kind: &str, object: &Json) -> Result<Option<ImportedObjec
 }
 
 pub(crate) fn text(object: &Json, key: &str) -> Result<String, Refusal> {
-    object[key].as_str().map(str::to_owned).ok_or_else(|| Refusal::bad(format!("`{key}` is missing or no text")))
+    object[key].as_str().map(str::to_owned).ok_or_else(|| Refusal::bad(format!("`{key}` is missing or not a string")))
 }
 
 fn text_or(object: &Json, key: &str, default: &str) -> Result<String, Refusal> {

@@ -82,7 +82,7 @@ impl Subject<'_> {
                 Refusal::unavailable(reason("its leader does not respond; try again"))
             }
             Code::REQUEST_TIMED_OUT => late(),
-            Code::INVALID_GROUP_ID => Refusal::bad(reason("this is no valid group id")),
+            Code::INVALID_GROUP_ID => Refusal::bad(reason("this is not a valid group id")),
             Code::INVALID_COMMIT_OFFSET_SIZE => {
                 Refusal::bad(reason("the memory for offsets is full; delete unused groups"))
             }

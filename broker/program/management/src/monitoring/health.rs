@@ -160,7 +160,7 @@ pub(crate) fn queue_in_check(QueueInfo { vhost, name, .. }: &QueueInfo) -> Json 
 async fn virtual_hosts(State(management): Shared, _: Caller) -> ApiResult {
     match management.health().await?.quorum {
         true => ok(),
-        false => failed("the metadata have no majority", "virtual-hosts", json!([])),
+        false => failed("the metadata group has no quorum", "virtual-hosts", json!([])),
     }
 }
 

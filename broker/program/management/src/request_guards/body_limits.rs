@@ -133,7 +133,7 @@ async fn tree_bytes(body: Bytes, limit: Limit) -> Result<usize, Refusal> {
     }
     // The error of the parser would quote all of it.
     if body.trim_ascii_start().starts_with(b"\"") {
-        return Err(Refusal::bad("the body does not fit: it is a text, not an object"));
+        return Err(Refusal::bad("the body is invalid: it is a string, not an object"));
     }
     let checked = match body.len() > SHORT_BYTES {
         true => tokio::task::spawn_blocking(move || json_memory_estimate::check(&body))

@@ -40,7 +40,7 @@ pub(crate) fn estimate(json: &[u8]) -> usize {
 
 /// Its text is the end of a sentence.
 #[derive(Debug, thiserror::Error)]
-#[error("has so many small values that they would take {kib} KiB of memory, and may take {max_kib}: send fewer")]
+#[error("has so many small values that they would take {kib} KiB of memory, and the limit is {max_kib}: send fewer")]
 pub(crate) struct TooManyValues {
     kib: usize,
     max_kib: usize,

@@ -61,7 +61,7 @@ impl Refusal {
 
     /// The engine's answer does not fit the request. This is a bug, but no reason to end the process.
     pub(crate) fn unexpected_reply() -> Self {
-        let reason = "the engine gave a wrong answer; please report it";
+        let reason = "the engine returned an unexpected response; please report it";
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal_server_error", reason)
     }
 

@@ -70,7 +70,9 @@ impl Management {
                 return Err(Refusal::bad(format!("`{name}` must be true or false, without quotes")));
             }
             CLUSTER_NAME if !value.as_str().is_some_and(is_name) => {
-                return Err(Refusal::bad(format!("the cluster's name must be a text of 1 to {MAX_NAME_BYTES} bytes")));
+                return Err(Refusal::bad(format!(
+                    "the cluster's name must be a string of 1 to {MAX_NAME_BYTES} bytes"
+                )));
             }
             LoopbackUsers::PARAMETER if LoopbackUsers::parse(&value.to_string()).is_none() => {
                 return Err(Refusal::bad(format!(r#"`{name}` must be a list of user names, such as ["guest"] or []"#)));

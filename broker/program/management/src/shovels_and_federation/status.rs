@@ -137,7 +137,7 @@ fn problem_of(link: &LinkReport) -> Option<Problem> {
         Some(Pause::Import) => "it was imported as paused, or restored with its vhost",
         Some(Pause::Hand) => "it was paused by a user",
     };
-    let advice = "resume it when it is to run, in the console or with `rabbitmqctl resume_links -p VHOST NAME`";
+    let advice = "resume it when it should run, in the console or with `rabbitmqctl resume_links -p VHOST NAME`";
     Some(Problem { cause: cause.into(), advice: advice.into() })
 }
 

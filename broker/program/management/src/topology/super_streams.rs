@@ -30,7 +30,7 @@ fn partitions_of(body: &Json) -> Result<Partitions, Refusal> {
                 number.map_err(|_| Refusal::bad(format!("`partitions` must be a small number, not {count}")))?;
             Ok(Partitions::Numbered { count })
         }
-        _ => Err(Refusal::bad("give either `partitions`, a number, or `binding-keys`, a text with commas")),
+        _ => Err(Refusal::bad("give either `partitions`, a number, or `binding-keys`, a comma-separated string")),
     }
 }
 

@@ -123,7 +123,7 @@ async fn a_new_cluster_begins_as_of_a_time_under_load() {
     assert_eq!(cluster.stop().await, Some(0));
     let second = run(program().args(["dev", "--port", "0", "--members", "1", "--archive", text(dir.path())]));
     ended(&second, 78, &["pages", "give a new --archive"]);
-    ended(&run(program().args(["archive", "verify", text(dir.path())])), 0, &["are whole"]);
+    ended(&run(program().args(["archive", "verify", text(dir.path())])), 0, &["are intact"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -287,7 +287,7 @@ async fn a_regenerated_key_writes_nothing_and_a_damaged_page_blocks_no_earlier_t
     let time = archived(&cluster).await;
     assert_eq!(cluster.stop().await, Some(0));
     let read = |command: &str| run(program().args(["archive", command, text(&archive)]).args(with_keys));
-    ended(&read("verify"), 0, &["are whole"]);
+    ended(&read("verify"), 0, &["are intact"]);
 
     let page = format!("pages/{:020}", archive.join("pages").read_dir().unwrap().count() + 1);
     std::fs::write(archive.join(&page), "junk").unwrap();

@@ -72,7 +72,7 @@ async fn a_copy_is_ignored_while_its_original_is_down_and_while_it_runs() {
         .is_told("may be a copy of member dev-2: its disk was last used on another host or in another directory")
         .await;
     is_unharmed(&mut members).await;
-    second.is_told("the member's present process is still heard").await;
+    second.is_told("the member's current process is still reachable").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

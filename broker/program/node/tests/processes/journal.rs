@@ -198,7 +198,7 @@ const CASES: &[Case] = &[
         |dir| std::fs::remove_file(&journal_files(dir, "segment")[1]).unwrap(),
         "dev-0",
         1,
-        &["the file is missing", "DAMAGED: there may have been more groups", "would not serve"],
+        &["the file is missing", "DAMAGED: more groups may have been lost", "would not serve"],
     ),
     case(
         "the identity deleted",

@@ -204,7 +204,7 @@ async fn abandoned(cluster: &Cluster, backup: &Backup, amqp: &Channel) {
     let output = restore(cluster, &later.copy, &later.hold().join("manifest.json"), &part).output().unwrap();
     ended(&output, 65, &["'half'", "was itself being restored"]);
     let abandon = |name: &str| towards(cluster, &["abandon", "--vhost", "/", "--queue", name]).output().unwrap();
-    ended(&abandon("half"), 0, &["queue 'half' in vhost '/' is taken out"]);
+    ended(&abandon("half"), 0, &["queue 'half' in vhost '/' is removed"]);
     ended(&abandon("half"), 0, &["nothing was done", "no restore of queue 'half'"]);
     let vhost = towards(cluster, &["abandon", "--vhost", "none"]).output().unwrap();
     ended(&vhost, 0, &["nothing was done", "no restore of vhost 'none'"]);
@@ -253,7 +253,7 @@ async fn a_restore_names_an_unreachable_address_while_it_retries() {
     child.wait().unwrap();
     assert!(line.contains(&format!("{nobody}: ")) && line.contains("trying again"), "{line}");
     let output = command.args(["--patience", "1"]).output().unwrap();
-    ended(&output, 69, &["nothing got on for 1 seconds", "--to", "5690"]);
+    ended(&output, 69, &["no progress for 1 seconds", "--to", "5690"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

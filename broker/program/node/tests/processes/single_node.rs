@@ -147,7 +147,7 @@ async fn the_first_variables_and_the_messages_outlive_other_ports_and_variables(
         assert_eq!(got[0]["payload"], "kept");
         assert_eq!(single.tool("rabbitmqctl -s list_users"), "app\t[administrator]\n");
         let log = single.written("log");
-        assert_eq!(log.contains("count only at the first start"), is_warned, "{log}");
+        assert_eq!(log.contains("apply only at the first start"), is_warned, "{log}");
     }
 }
 

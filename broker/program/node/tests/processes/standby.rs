@@ -81,7 +81,7 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
     );
     second.ready().await;
     let log = std::fs::read_to_string(log).unwrap();
-    assert!(!log.contains("is the founder of cluster"), "`dev` logs only warnings and errors: {log}");
+    assert!(!log.contains("has bootstrapped cluster"), "`dev` logs only warnings and errors: {log}");
     let promoted = &second.members()[0];
     guest(promoted.management).get("parameters/federation-upstream/%2F/kept").await;
     assert_eq!(second.get(promoted, "/v1/health").await.unwrap()["linksPausedByRestore"], json!(null));

@@ -61,7 +61,8 @@ async fn begin(State(backup): Shared, headers: HeaderMap, body: Bytes) -> CallRe
             HoldState::Manifest(bytes) => return answered_before(&bytes),
             HoldState::Unfinished => {
                 let error = format!("the barrier '{id}' is under way");
-                let hint = "ask again; if the member that coordinates it has ended, it can be begun anew in 10 seconds";
+                let hint =
+                    "retry; if the member that coordinates it has stopped, it can be started again in 10 seconds";
                 return Err(Refusal::new(AdminErrorKind::Conflict, error, hint));
             }
         }
@@ -109,7 +110,11 @@ async fn check_token(backup: &Backup, headers: &HeaderMap) -> Result<(), Refusal
 }
 
 fn failed(error: &std::io::Error) -> Refusal {
-    Refusal::new(AdminErrorKind::Unavailable, format!("the hold cannot be changed: {error}"), "see this member's disk")
+    Refusal::new(
+        AdminErrorKind::Unavailable,
+        format!("the hold cannot be changed: {error}"),
+        "check this member's disk",
+    )
 }
 
 fn named(id: String) -> Result<String, Refusal> {
@@ -141,7 +146,7 @@ async fn renew(
     match backup.holds.renew(id.clone(), wall_ms() + hold_seconds * 1000).await {
         Ok(()) => done(),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            let hint = "it has ended, so what was not copied by then is no backup; ask for a new barrier";
+            let hint = "it has ended, so copies that were not finished by then are invalid; request a new barrier";
             Err(Refusal::new(AdminErrorKind::NotFound, format!("there is no hold '{id}' on this member"), hint))
         }
         Err(error) => Err(failed(&error)),

@@ -33,7 +33,7 @@ pub fn router(inbox: Inbox, data_dir: PathBuf) -> Router {
 }
 
 pub(super) fn reads_an_archive() -> Refusal {
-    let hint = "POST /v1/source/apply founds the cluster out of it; DELETE /v1/source gives it up";
+    let hint = "POST /v1/source/apply bootstraps the cluster from it; DELETE /v1/source discards it";
     conflict("this member reads an archive", hint)
 }
 

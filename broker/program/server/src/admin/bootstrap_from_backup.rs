@@ -118,7 +118,7 @@ pub fn router(
 ) -> Result<Router, Failure> {
     let made_by = restore_from_files::record_of(&data_dir)?;
     let received = StagedRestore::open(&data_dir).map_err(|error| {
-        let problem = format!("what was received of a backup in {} cannot be read: {error}", data_dir.display());
+        let problem = format!("the backup data received in {} cannot be read: {error}", data_dir.display());
         Failure::new(ExitKind::Io, problem, "check the volume")
     })?;
     let state = Mutex::new(RestoreState { received, work: Work::None, made_by });
@@ -143,14 +143,14 @@ pub(super) fn conflict(error: impl Into<String>, hint: &str) -> Refusal {
 fn refused(refused: StagingError) -> Refusal {
     let (kind, hint) = match &refused {
         StagingError::Bad(_) => (AdminErrorKind::BadRequest, "send another copy of it"),
-        StagingError::NoSuchFile(_) => (AdminErrorKind::NotFound, "the manifest names what is part of the backup"),
-        StagingError::Io(_) => (AdminErrorKind::Unavailable, "see this member's disk, then send it again"),
+        StagingError::NoSuchFile(_) => (AdminErrorKind::NotFound, "send only files that the manifest lists"),
+        StagingError::Io(_) => (AdminErrorKind::Unavailable, "check this member's disk, then send it again"),
     };
     Refusal::new(kind, refused.to_string(), hint)
 }
 
 fn no_such_restore(backup: &str) -> Refusal {
-    let hint = "begin with its manifest; GET /v1/restore tells what is here";
+    let hint = "send its manifest first; GET /v1/restore shows what was received";
     Refusal::new(AdminErrorKind::NotFound, format!("nothing was received of backup '{backup}'"), hint)
 }
 
@@ -238,7 +238,7 @@ impl Restore {
         let health = self.health(headers).await?;
         match &health.cluster_id {
             Some(id) => {
-                let hint = "a restore takes a member with an empty directory";
+                let hint = "a restore needs a member with an empty directory";
                 Err(conflict(format!("this member belongs to cluster '{id}' already"), hint))
             }
             None => Ok(health),
@@ -345,7 +345,7 @@ impl Restore {
         if free < length + SPARE_BYTES {
             let error =
                 format!("there is no room for {name}: {} bytes are needed, and {free} are free", length + SPARE_BYTES);
-            let hint = "make the volume larger; the same again takes as much for the new journal";
+            let hint = "make the volume larger; the new journal needs the same amount of space again";
             return Err(Refusal::new(AdminErrorKind::Unavailable, error, hint));
         }
         received.expect(member, name).map(Some).map_err(refused)
@@ -429,8 +429,9 @@ async fn apply(
             if cluster == body.cluster_id && state.made_by.as_ref().is_some_and(is_it) {
                 return answer(state);
             }
-            let error = format!("this member belongs to cluster '{cluster}' already, and not by this restore");
-            Err(conflict(error, "a restore takes a member with an empty directory"))
+            let error =
+                format!("this member belongs to cluster '{cluster}' already, which this restore did not create");
+            Err(conflict(error, "a restore needs a member with an empty directory"))
         };
         return restore.with_state(work).await;
     }
@@ -495,7 +496,7 @@ pub(super) fn new_cluster(health: &Health, body: &Bootstrap, admin_token: u64) -
         return Err(Refusal::new(AdminErrorKind::BadRequest, error, "restore on a member of the list"));
     };
     let drawn = |error: std::io::Error| {
-        Refusal::new(AdminErrorKind::Unavailable, format!("no random numbers: {error}"), "try again")
+        Refusal::new(AdminErrorKind::Unavailable, format!("cannot generate random numbers: {error}"), "try again")
     };
     Ok(NewCluster {
         cluster_id: body.cluster_id.clone(),
@@ -523,7 +524,7 @@ impl Restore {
                 (state.work, state.received, state.made_by) = (Work::Done, None, Some(record));
                 Failure::new(
                     ExitKind::Temporary,
-                    format!("backup {} was restored: this member is the founder of cluster {cluster}", received.backup),
+                    format!("backup {} was restored: this member has bootstrapped cluster {cluster}", received.backup),
                     "start this member again",
                 )
             }
@@ -563,7 +564,7 @@ impl Restore {
             cluster_id: new.cluster_id.clone(),
         };
         let copies = received.copies().map_err(|error| {
-            goes_on(Failure::new(ExitKind::Io, format!("what was received cannot be read: {error}"), "try again"))
+            goes_on(Failure::new(ExitKind::Io, format!("the received data cannot be read: {error}"), "try again"))
         })?;
         let restored =
             restore_from_files::prepare(data_dir, &received.manifest, &copies, &new, &record).map_err(goes_on)?;

@@ -116,9 +116,9 @@ impl Recovery {
     async fn refuse_quorum(&self, headers: &HeaderMap, asked_for: bool) -> Result<(), Refusal> {
         match self.admin.ask(headers, request_reply_pairs::Health {}).await?.quorum && !asked_for {
             true => Err(conflict(
-                "this member is in touch with a majority: there is nothing to recover",
-                "a recovery is for members whose majority is gone for good; if a queue has lost its own, freeze all members \
-                 with evenWithMajority first",
+                "this member has quorum: there is nothing to recover",
+                "a recovery is for a cluster that has permanently lost quorum; if only a queue has lost quorum, \
+                 freeze all members with evenWithMajority first",
             )),
             false => Ok(()),
         }
@@ -148,7 +148,7 @@ impl Recovery {
     /// Reads this member's whole data directory.
     fn read(&self) -> Result<StoppedDir, Refusal> {
         let dir = StoppedDir::paused(self.admin.data_dir()).map_err(failed)?;
-        dir.ok_or_else(|| conflict("this member belongs to no cluster yet", "leave it out: it joins anew"))
+        dir.ok_or_else(|| conflict("this member belongs to no cluster yet", "leave it out: it rejoins"))
     }
 
     fn prepared(&self) -> MutexGuard<'_, Option<Prepared>> {
@@ -181,7 +181,7 @@ impl Recovery {
             ));
         }
         if !plan.parts().any(|uuid| uuid == dir.dir_inventory.survey.uuid) {
-            return Err(conflict("this member is not part of the plan", "give it an empty volume: it joins anew"));
+            return Err(conflict("this member is not part of the plan", "give it an empty volume: it rejoins"));
         }
         let at = dir.prepare(plan, &part.made.record(part.nonce, part.offset_gap)).map_err(failed)?;
         let Part { nonce, offset_gap, .. } = *part;
@@ -266,7 +266,7 @@ async fn part_of(recovery: &Recovery, headers: &HeaderMap, body: &Bytes) -> Resu
     let PartRequest::<Vec<DirInventory>> { plan_hash, nonce, found, offset_gap } = parse(body)?;
     let nonce = u64::from_str_radix(&nonce, 16).map_err(|_| {
         let error = format!("the nonce `{nonce}` is not a number in hex");
-        Refusal::new(AdminErrorKind::BadRequest, error, "draw 64 bits at random, the same for all members")
+        Refusal::new(AdminErrorKind::BadRequest, error, "generate 64 random bits, the same for all members")
     })?;
     recovery.refuse_quorum(headers, recovery.pauser.is_frozen()).await?;
     let made = make(&found, Some(&plan_hash))?;
@@ -288,13 +288,13 @@ fn same_recovery(begun: u64, nonce: u64) -> Result<(), Refusal> {
         return Ok(());
     }
     let error = format!("this recovery was begun under the nonce {begun:016x}, not {nonce:016x}");
-    Err(conflict(error, "give that one: under two numbers the members would refuse each other"))
+    Err(conflict(error, "use that nonce: members with different nonces reject each other"))
 }
 
 async fn prepare(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::PrepareRecovery> {
     let part = part_of(&recovery, &headers, &body).await?;
     if !recovery.pauser.is_frozen() {
-        let hint = "freeze it first: what is prepared counts only while nothing is written";
+        let hint = "freeze it first: a prepared recovery is valid only while nothing is written";
         return Err(conflict("this member is not frozen", hint));
     }
     let epoch = part.made.plan.next_epoch();

@@ -178,9 +178,9 @@ async fn act_on_queue(
 pub enum InvalidValue {
     #[error("{name} must be a whole number, not {number}")]
     NotWhole { name: String, number: serde_json::Number },
-    #[error("{name} must be a list of texts")]
+    #[error("{name} must be a list of strings")]
     NotTexts { name: String },
-    #[error("{name} must be a number, a text or a list of texts")]
+    #[error("{name} must be a number, a string or a list of strings")]
     UnsupportedType { name: String },
 }
 

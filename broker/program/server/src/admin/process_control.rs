@@ -26,12 +26,12 @@ fn bytes_of(wanted: Wanted, limit: Option<u64>) -> Result<u64, Refusal> {
         Err(Refusal::new(
             AdminErrorKind::BadRequest,
             error,
-            "give a part of the memory from 0 to 1, or a number of bytes as `bytes`",
+            "give a fraction of the memory from 0 to 1, or a number of bytes as `bytes`",
         ))
     };
     match (wanted, limit) {
         (Wanted::Bytes(bytes), _) => Ok(bytes.max(1)),
-        (Wanted::Relative(part), _) if !(0.0..=1.0).contains(&part) => refuse("the part is not between 0 and 1"),
+        (Wanted::Relative(part), _) if !(0.0..=1.0).contains(&part) => refuse("the fraction is not between 0 and 1"),
         (Wanted::Relative(part), Some(limit)) => Ok(((limit as f64 * part) as u64).max(1)),
         (Wanted::Relative(_), None) => refuse("the memory limit of this process is unknown"),
     }

@@ -70,7 +70,7 @@ fn check_names(step: &RestoreStep) -> Result<(), Refusal> {
 
 async fn step(State(admin): Shared, headers: HeaderMap, body: Bytes) -> CallResult<calls::RestoreInPlace> {
     let step = RestoreStep::from_bytes(&body).map_err(|error| {
-        let error = format!("the body is no step of a restore: {error}");
+        let error = format!("the body is not a restore step: {error}");
         Refusal::new(AdminErrorKind::BadRequest, error, "use `holdfast-broker restore queue` of the same version")
     })?;
     check_names(&step)?;

@@ -68,7 +68,7 @@ pub fn router(inbox: Inbox, data_dir: PathBuf, disk: DiskStats) -> Router {
         .fallback(|| async { Refusal::new(AdminErrorKind::NotFound, "there is no such path", "paths start with /v1/") })
         .method_not_allowed_fallback(|| async {
             let refusal = ErrorBody {
-                error: "that method is not for this path".into(),
+                error: "this path does not support that method".into(),
                 hint: "GET reads, POST acts, PUT sets, DELETE removes".into(),
             };
             (StatusCode::METHOD_NOT_ALLOWED, axum::Json(refusal))
@@ -104,7 +104,7 @@ pub(super) fn token(headers: &HeaderMap) -> Result<Option<u64>, Refusal> {
 
 pub(super) fn parse<T: DeserializeOwned>(body: &Bytes) -> Result<T, Refusal> {
     serde_json::from_slice(body).map_err(|error| {
-        Refusal::new(AdminErrorKind::BadRequest, format!("the body does not fit: {error}"), "send JSON as documented")
+        Refusal::new(AdminErrorKind::BadRequest, format!("the body is invalid: {error}"), "send JSON as documented")
     })
 }
 
@@ -147,7 +147,7 @@ async fn bootstrap(
     let is_restoring = tokio::task::spawn_blocking(move || StagedRestore::is_any(&data_dir)).await;
     if is_restoring.map_err(|_| panicked())? {
         let hint =
-            "POST /v1/restore/{backup}/apply founds the cluster out of it; DELETE /v1/restore/{backup} gives it up";
+            "POST /v1/restore/{backup}/apply bootstraps the cluster from it; DELETE /v1/restore/{backup} discards it";
         return Err(Refusal::new(AdminErrorKind::Conflict, "a backup is being restored on this member", hint));
     }
     super::bootstrap_from_archive::check_bootstrap(source.as_deref(), &admin, &headers).await?;
@@ -270,7 +270,7 @@ async fn put_replication(State(admin): Shared, headers: HeaderMap, body: Bytes) 
     let body: Replication = parse(&body)?;
     if body == Replication::default() {
         let hint = "send defaultMinInSyncReplicas, defaultReplicationFactor or both";
-        return Err(Refusal::new(AdminErrorKind::BadRequest, "nothing is to be changed", hint));
+        return Err(Refusal::new(AdminErrorKind::BadRequest, "the request has no setting to change", hint));
     }
     if let Some(replicas) = body.default_replication_factor {
         admin.ask(&headers, AdminAction::PutReplicationFactor { replicas }).await?;

@@ -49,11 +49,7 @@ impl Refusal {
 
 /// The work on a request has panicked. A bug, but no reason to end the process.
 pub(super) fn panicked() -> Refusal {
-    Refusal::new(
-        AdminErrorKind::Unavailable,
-        "the work on this request has failed",
-        "this is a defect; please report it",
-    )
+    Refusal::new(AdminErrorKind::Unavailable, "the request handler failed", "this is a defect; please report it")
 }
 
 impl IntoResponse for Refusal {

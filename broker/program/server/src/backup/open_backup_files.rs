@@ -60,7 +60,7 @@ pub fn hold_in(dir: &Path, manifest: &Manifest) -> Result<RealFileSystem, Failur
         Failure::new(
             kind,
             format!("{} cannot be opened: {error}", hold.display()),
-            "give a copy of a data directory that was made while the backup's hold lived",
+            "give a copy of a data directory that was made while the backup's hold was active",
         )
     })
 }
@@ -77,8 +77,8 @@ pub fn member_of<'a>(
 ) -> Result<&'a MemberEntry, Failure> {
     let said = read_record(hold).map(|note| note.member);
     let Some(name) = name.map(str::to_owned).or(said) else {
-        let problem = "the hold does not say which member's it is: its hold.json is missing or damaged";
-        return Err(Failure::new(ExitKind::Data, problem, "say it with --member"));
+        let problem = "the hold does not identify its member: its hold.json is missing or damaged";
+        return Err(Failure::new(ExitKind::Data, problem, "name the member with --member"));
     };
     manifest.members.iter().find(|member| member.name == name).ok_or_else(|| {
         let known: Vec<&str> = manifest.members.iter().map(|member| member.name.as_str()).collect();

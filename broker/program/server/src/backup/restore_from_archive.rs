@@ -100,7 +100,7 @@ pub fn build(data_dir: &Path, archive: &Archive, plan: &Plan, new: &NewCluster) 
     let before = Orders::load(data_dir)?;
     if before.as_ref().is_some_and(Orders::is_standby) {
         let problem = format!("{} is the data directory of a standby", data_dir.display());
-        return Err(Failure::new(ExitKind::Data, problem, "a restore takes an empty directory; nothing was changed"));
+        return Err(Failure::new(ExitKind::Data, problem, "a restore needs an empty directory; nothing was changed"));
     }
     let open = || open(data_dir, JournalConfig::default().segment_bytes);
     let is_of_plan = |reading: &DiskRestore| reading.source_cluster_id() == Some(&plan.author.cluster_id);
@@ -149,7 +149,7 @@ pub(crate) fn problem_of(error: &SourceError) -> SourceProblem {
 /// What to do about an error, and whether a command may be repeated after it.
 pub fn failure_of(error: &SourceError) -> Failure {
     let (kind, remedy) = match problem_of(error) {
-        SourceProblem::StoreUnreachable => (ExitKind::Unavailable, "see that the store can be reached"),
+        SourceProblem::StoreUnreachable => (ExitKind::Unavailable, "check that object storage is reachable"),
         SourceProblem::StoreRefuses => (ExitKind::Unavailable, "check the store's URL, credentials and permissions"),
         SourceProblem::WrongKey => (ExitKind::Data, "give all keys with which the archive was written"),
         SourceProblem::NeedsUpgrade => (ExitKind::Data, "use at least the version that has written the archive"),

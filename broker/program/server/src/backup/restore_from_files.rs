@@ -89,7 +89,7 @@ pub(crate) fn clean_up_at_start(data_dir: &Path, is_blank: bool) -> Result<(), F
         false => {
             super::restore_from_archive::discard(data_dir)?;
             StagedRestore::remove(data_dir)
-                .map_err(|error| to_failure(data_dir, "what was received cannot be removed", error))
+                .map_err(|error| to_failure(data_dir, "the received data cannot be removed", error))
         }
     }
 }
@@ -114,7 +114,7 @@ pub fn refuse_used(data_dir: &Path) -> Result<u64, Failure> {
     }
     let files = RealFileSystem::to_read(&journal).map_err(|error| to_failure(&journal, "cannot be opened", error))?;
     let used = |what: String| {
-        let remedy = "a restore takes an empty directory; nothing was changed";
+        let remedy = "a restore needs an empty directory; nothing was changed";
         Failure::new(ExitKind::Data, format!("{} is not empty: {what}", data_dir.display()), remedy)
     };
     let found: Inspection = inspect(&files, InspectionDepth::AsAtStart).map_err(|error| used(error.to_string()))?;
@@ -185,7 +185,7 @@ fn make<F: FileSystem>(
     let files = RealFileSystem::new(beside).map_err(|error| to_failure(beside, "cannot be made", error))?;
     let members = copies.iter().map(|copy| copy.member.clone()).collect();
     check_free_space(beside, bytes_needed(manifest, &Coverage::of(manifest).chosen(&members)))?;
-    let nonce = random_u64().map_err(|error| to_failure(beside, "no random numbers", error))?;
+    let nonce = random_u64().map_err(|error| to_failure(beside, "cannot generate random numbers", error))?;
     let config = JournalConfig { nonce, ..JournalConfig::default() };
     let (mut journal, _) =
         Journal::open(files.clone(), config).map_err(|error| failed(beside, &RestoreError::Journal(error)))?;
@@ -206,9 +206,11 @@ fn make<F: FileSystem>(
 
 fn failed(beside: &Path, error: &RestoreError) -> Failure {
     match error {
-        RestoreError::Backup(why) => {
-            Failure::new(ExitKind::Data, why.clone(), "give a whole copy of another member's hold; nothing was changed")
-        }
+        RestoreError::Backup(why) => Failure::new(
+            ExitKind::Data,
+            why.clone(),
+            "give an intact copy of another member's hold; nothing was changed",
+        ),
         RestoreError::Journal(error) => to_failure(beside, "the new journal cannot be written", error),
         RestoreError::Differs(_) => {
             let remedy = "nothing was changed; if it happens again, report it, with the manifest";

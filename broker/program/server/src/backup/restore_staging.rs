@@ -127,7 +127,7 @@ fn check_names(manifest: &Manifest) -> Result<(), StagingError> {
     let files = manifest.members.iter().flat_map(|member| member.files.iter().map(|file| &file.name));
     match members.chain(files).find(|name| !is_safe(name)) {
         Some(name) => {
-            Err(StagingError::Bad(format!("the manifest has the name '{name}', which no file of a backup has")))
+            Err(StagingError::Bad(format!("the manifest has the name '{name}', which is not a valid backup file name")))
         }
         None => Ok(()),
     }
@@ -392,7 +392,7 @@ impl IncomingFile {
     /// It is not what the manifest says, or a disk error.
     pub fn finish(mut self) -> Result<(), StagingError> {
         if self.length < self.entry.length {
-            let what = format!("it is truncated: {} bytes came of {}", self.length, self.entry.length);
+            let what = format!("it is truncated: {} bytes received of {}", self.length, self.entry.length);
             return Err(self.wrong(what));
         }
         let found: String = std::mem::take(&mut self.sum).finalize().iter().map(|byte| format!("{byte:02x}")).collect();

@@ -132,7 +132,7 @@ impl<F: HoldingFileSystem> HoldManager<F> {
     async fn ask<T>(&self, job: impl FnOnce(oneshot::Sender<std::io::Result<T>>) -> Job<F>) -> std::io::Result<T> {
         let (done, answer) = oneshot::channel();
         let _ = self.jobs.send(job(done));
-        answer.await.map_err(|_| std::io::Error::other("the thread of holds has ended"))?
+        answer.await.map_err(|_| std::io::Error::other("the backup hold thread has stopped"))?
     }
 
     /// # Errors
@@ -236,7 +236,7 @@ impl<F: HoldingFileSystem> HoldThread<F> {
             Job::Callback(call) => call(),
             Job::List(done) => drop(done.send(list(&self.files))),
             Job::Renew { hold, expires_at_ms, done } => drop(done.send(renew(&self.files, &hold, expires_at_ms))),
-            Job::Remove { hold, done } => drop(done.send(self.remove(&hold, "somebody ended the hold"))),
+            Job::Remove { hold, done } => drop(done.send(self.remove(&hold, "the hold was released on request"))),
             Job::Manifest { hold, done } => drop(done.send(manifest(&self.files, &hold))),
         }
         None
@@ -248,7 +248,7 @@ impl<F: HoldingFileSystem> HoldThread<F> {
         let PendingScan { barrier, note, hold, files, places } = unread;
         let (id, hold_release) = (note.id.clone(), HoldRelease::default());
         self.reading.insert(id.clone(), hold_release.clone());
-        let noted = write_record(&hold, &note).map_err(|error| format!("the hold cannot be noted: {error}"));
+        let noted = write_record(&hold, &note).map_err(|error| format!("the hold cannot be recorded: {error}"));
         let begun = noted.and_then(|()| {
             let (id, kept) = (id.clone(), hold_release.clone());
             let done = move |part| drop(back.send(Job::Read(ScanOutcome { barrier, hold: id, release: kept, part })));
@@ -270,13 +270,14 @@ impl<F: HoldingFileSystem> HoldThread<F> {
         // The hold has ended while its files were read. The result is not used, because a new hold may already have the
         // same name.
         if let Some(why) = hold_release.reason() {
-            return HoldResult::Described { barrier, part: Err(format!("{why}, so the files were let go")) };
+            return HoldResult::Described { barrier, part: Err(format!("{why}, so the files were released")) };
         }
         self.reading.remove(&hold);
         if part.is_err() {
             self.remove_or_warn(&hold, "it cannot be read");
         } else if let Err(error) = self.known.lock().unwrap_or_else(PoisonError::into_inner).save(&self.files) {
-            tracing::warn!(%error, "the checksums of segments cannot be saved: after a restart, a backup reads all");
+            tracing::warn!(%error, "the checksums of segments cannot be saved: after a restart, a backup reads all \
+                                    segments");
         }
         HoldResult::Described { barrier, part }
     }
@@ -312,7 +313,7 @@ impl<F: HoldingFileSystem> HoldThread<F> {
         let removed = remove_expired(&self.files, wall_ms(), false);
         for (name, _) in removed.iter().flatten() {
             if let Some(reading) = self.reading.remove(name) {
-                reading.release("the time of the hold has come");
+                reading.release("the hold has timed out");
             }
         }
         report_expired(&removed);
@@ -423,7 +424,7 @@ mod tests {
         assert_eq!((listed.len(), files.holds().unwrap()), (0, Vec::new()));
         let result = timeout(TIMEOUT, lanes.control.recv()).await.expect("the reader ends soon").expect("news");
         let Arrival::Input(Input::Hold(result)) = result.arrival else { panic!("something else") };
-        let why = "the disk was nearly full, so the files were let go".to_owned();
+        let why = "the disk was nearly full, so the files were released".to_owned();
         assert_eq!(result, HoldResult::Described { barrier: 7, part: Err(why) });
     }
 }

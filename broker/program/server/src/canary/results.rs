@@ -78,7 +78,7 @@ impl Results {
     pub(crate) fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("holdfast_canary");
         registry.register("probes", "Probes of the canary, by result", self.probes.clone());
-        let help = "From the canary's publish until both its confirm and its delivery";
+        let help = "Time from the canary's publish until both its confirm and its delivery";
         registry.register_with_unit("latency", help, Unit::Seconds, self.latency.clone());
         if let state @ (CanaryState::Passing | CanaryState::Failing) = self.report().state {
             let success = ConstGauge::new(i64::from(state == CanaryState::Passing));

@@ -556,7 +556,10 @@ impl Config {
     fn add_queue_limit_of(&mut self, environment: Environment) -> Result<(), ConfigError> {
         let Some(text) = environment("HOLDFAST_QUEUE_LIMIT") else { return Ok(()) };
         let max = text.trim().parse().ok().filter(|max| *max > 0).ok_or_else(|| {
-            ConfigError::new(format!("HOLDFAST_QUEUE_LIMIT: `{text}` is no number of queues"), "write a number above 0")
+            ConfigError::new(
+                format!("HOLDFAST_QUEUE_LIMIT: `{text}` is not a number of queues"),
+                "write a number above 0",
+            )
         })?;
         self.limits.queues.get_or_insert(max);
         Ok(())
@@ -599,9 +602,9 @@ impl Config {
         need(self.listeners.peer != Listen::Off, "listeners.peer", "cannot be off", "write \"[::]:5680\"")?;
         if let Some(tls) = self.client_tls().filter(|tls| tls.login.is_some_and(|it| it != CertificateLogin::Off)) {
             let problem = "missing, and `clients.tls.login` needs it";
-            let cas = "name the file with the authorities that sign the clients' certificates";
+            let cas = "name the file with the CAs that sign the clients' certificates";
             need(tls.ca.is_some(), "clients.tls.ca", problem, cas)?;
-            let user = "name the user with whom the cluster was founded; no certificate can log in as that user";
+            let user = "name the user with whom the cluster was bootstrapped; no certificate can log in as that user";
             need(tls.default_user.is_some(), "clients.tls.defaultUser", problem, user)?;
         }
         self.canary.map(|canary| canary.check(&self.listeners, keys)).transpose()?;
@@ -969,7 +972,7 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
             ("tls:", "limits: {connections: -1}\ntls:", "limits.connections: expected a number", "digits"),
             ("tls:", "limits: {connections: 20k}\ntls:", "limits.connections: expected a number", "digits"),
             ("tls:", "limits: {connections: }\ntls:", "limits.connections: has no value", "leave the key out"),
-            ("zone: zone-1", "name: demo-1-0", "`name` is there twice", "keep one of them"),
+            ("zone: zone-1", "name: demo-1-0", "`name` is set twice", "keep one of them"),
             (
                 "tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}",
                 "tls:",

@@ -62,7 +62,7 @@ impl Node {
             serde_saphyr::from_str_with_options(text, options).map_err(|error| match error.without_snippet() {
                 serde_saphyr::Error::DuplicateMappingKey { key, .. } => {
                     let key = key.as_deref().map(|key| format!("`{key}`")).unwrap_or_else(|| "a key".into());
-                    ConfigError::on(line_of(&error), format!("{key} is there twice"), "keep one of them")
+                    ConfigError::on(line_of(&error), format!("{key} is set twice"), "keep one of them")
                 }
                 error => {
                     let problem = format!("not valid YAML: {}", in_words(error));

@@ -20,6 +20,8 @@ pub(super) fn of_variable(environment: Environment) -> Result<Option<Compression
         "" => Ok(None),
         "none" => Ok(Some(Compression::None)),
         "zstd" => Ok(Some(Compression::Zstd)),
-        _ => Err(ConfigError::new(format!("{VARIABLE}: `{text}` is no known compression"), "set it to none or zstd")),
+        _ => {
+            Err(ConfigError::new(format!("{VARIABLE}: `{text}` is not a known compression"), "set it to none or zstd"))
+        }
     }
 }

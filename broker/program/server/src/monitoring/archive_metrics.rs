@@ -11,20 +11,33 @@ pub fn register(registry: &mut Registry, engine: &Metrics) {
     let registry = registry.sub_registry_with_prefix("holdfast_archive");
     if let Some(age_ms) = engine.archive_point_age_ms {
         let age = ConstGauge::new(age_ms as f64 / 1e3);
-        registry.register_with_unit("point_age", "Age of the newest stored point", Unit::Seconds, age);
+        registry.register_with_unit("point_age", "Age of the newest recovery point in the archive", Unit::Seconds, age);
     }
     let pause = ConstGauge::new(engine.archive_pause_us as f64 / 1e6);
-    registry.register_with_unit("pause", "How long the last point held back confirms here", Unit::Seconds, pause);
+    registry.register_with_unit(
+        "pause",
+        "Time for which the last recovery point delayed confirms on this member",
+        Unit::Seconds,
+        pause,
+    );
     for (name, help, value) in [
-        ("backlog_bytes", "What this member keeps because the archive lacks it", backlog_bytes),
-        ("max_backlog_bytes", "The backlog above which this member gives it up", max_backlog_bytes),
-        ("queues_behind", "Queues that are at an earlier state in the newest point", engine.archive_queues_behind),
+        ("backlog_bytes", "Bytes that this member retains because they are not archived yet", backlog_bytes),
+        ("max_backlog_bytes", "Archive backlog in bytes above which this member drops the backlog", max_backlog_bytes),
+        ("queues_behind", "Queues that are behind in the newest recovery point", engine.archive_queues_behind),
     ] {
         registry.register(name, help, ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)));
     }
     for (name, help, value) in [
-        ("gaps", "Times without an exact point that this member has found as the coordinator", engine.archive_gaps),
-        ("written_bytes", "Parts that this member has stored, after compression", engine.archive_written_bytes),
+        (
+            "gaps",
+            "Periods without an exact recovery point that this member has detected as the coordinator",
+            engine.archive_gaps,
+        ),
+        (
+            "written_bytes",
+            "Bytes that this member has written to the archive, after compression",
+            engine.archive_written_bytes,
+        ),
     ] {
         registry.register(name, help, ConstCounter::new(value));
     }

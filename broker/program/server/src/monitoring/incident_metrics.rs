@@ -17,13 +17,13 @@ fn gauge(out: &mut String, name: &str, help: &str, value: u64) -> fmt::Result {
 
 pub(super) fn write_availability(out: &mut String, availability: &Availability) -> fmt::Result {
     let name = "holdfast_member_reachable";
-    describe(out, name, "1 while this member hears the named one")?;
+    describe(out, name, "1 while this member can reach the named member")?;
     for (member, is_reachable) in &availability.members {
         writeln!(out, "{name}{{member=\"{}\"}} {}", escaped(member), u8::from(*is_reachable))?;
     }
-    let help = "1 while this member is in touch with a quorum of the metadata group";
+    let help = "1 while this member can reach a quorum of the metadata group";
     gauge(out, "holdfast_member_has_quorum", help, availability.has_quorum.into())?;
-    let help = "Queues of the cluster without a majority of their replicas, on the members that this one hears";
+    let help = "Queues of the cluster without quorum among the members that this one can reach";
     gauge(out, "holdfast_queues_without_quorum", help, availability.queues_without_quorum)
 }
 
@@ -38,35 +38,35 @@ struct Ranking {
 const RANKINGS: [Ranking; 5] = [
     Ranking {
         name: "holdfast_top_queue_messages_waiting",
-        help: "The queues led here in which the most messages wait",
+        help: "Waiting messages of the longest queues led by this member",
         label: "queue",
         list: |it| &it.queue_messages,
         divisor: 1.0,
     },
     Ranking {
         name: "holdfast_top_queue_oldest_message_age_seconds",
-        help: "The queues led here whose oldest messages have waited longest",
+        help: "Age of the oldest message, for the queues led by this member where it is highest",
         label: "queue",
         list: |it| &it.queue_age_ms,
         divisor: 1000.0,
     },
     Ranking {
         name: "holdfast_top_consumer_lag_messages",
-        help: "The groups and named consumers with the most unread messages in the streams led here",
+        help: "Lag in messages of the groups and named consumers furthest behind in streams led by this member",
         label: "consumer",
         list: |it| &it.group_lag_messages,
         divisor: 1.0,
     },
     Ranking {
         name: "holdfast_top_consumer_lag_seconds",
-        help: "The groups and named consumers with the oldest unread messages in the streams led here",
+        help: "Lag in seconds of the groups and named consumers furthest behind in streams led by this member",
         label: "consumer",
         list: |it| &it.group_lag_ms,
         divisor: 1000.0,
     },
     Ranking {
         name: "holdfast_top_user_messages_per_second",
-        help: "The users who have recently published and received the most messages here",
+        help: "Messages published and received per second by the busiest users on this member",
         label: "user",
         list: |it| &it.user_messages_per_1000_s,
         divisor: 1000.0,
@@ -74,7 +74,7 @@ const RANKINGS: [Ranking; 5] = [
 ];
 
 pub(super) fn write_rankings(out: &mut String, rankings: &Rankings) -> fmt::Result {
-    let help = "Messages that wait for a consumer in the queues led here, without those that streams retain";
+    let help = "Messages that wait for a consumer in the queues led by this member, excluding streams";
     gauge(out, "holdfast_messages_waiting", help, rankings.messages_waiting)?;
     for Ranking { name, help, label, list, divisor } in RANKINGS {
         describe(out, name, help)?;

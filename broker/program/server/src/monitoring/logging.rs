@@ -75,7 +75,7 @@ pub fn log_guarded_panics() {
             return tracing::error!("one replica is out of service for now, since its {error}; check the disk");
         }
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        let what = panic.payload_as_str().unwrap_or("it did not say why");
+        let what = panic.payload_as_str().unwrap_or("no panic message");
         tracing::error!("one replica's code panicked, and the replica is out of service for now: {what} ({place})");
     }));
 }

@@ -183,15 +183,19 @@ pub fn render_identity(metrics: &NodeMetrics, endpoint: Endpoint) -> Result<Stri
 
 fn register_journal_usage(registry: &mut Registry, usage: Usage) {
     for (name, help, bytes) in [
-        ("holdfast_journal_live", "Log entries and messages that are still needed", usage.live_bytes),
-        ("holdfast_journal_reclaimable", "The rest of the journal's segments", usage.reclaimable_bytes),
+        ("holdfast_journal_live", "Journal bytes of log entries and messages that are still needed", usage.live_bytes),
+        (
+            "holdfast_journal_reclaimable",
+            "Journal bytes that are no longer needed and can be reclaimed",
+            usage.reclaimable_bytes,
+        ),
     ] {
         registry.register_with_unit(name, help, Unit::Bytes, ConstGauge::new(bytes as i64));
     }
     let relocated = ConstCounter::new(usage.relocated_bytes);
     registry.register_with_unit(
         "holdfast_journal_relocated",
-        "Written again to free old segments",
+        "Journal bytes rewritten to free old segments",
         Unit::Bytes,
         relocated,
     );
@@ -220,13 +224,29 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         ConstCounter::new(holdfast_machines::invariant::violations()),
     );
     let times = [
-        ("holdfast_journal_wait", "From handing a batch over to the begin of its write", &m.journal_wait_seconds),
-        ("holdfast_journal_sync", "One write and fdatasync of everything that had arrived", &m.sync_seconds),
-        ("holdfast_journal_report", "From the end of a write until the core hears of it", &m.journal_report_seconds),
-        ("holdfast_journal_upkeep", "What the journal does between two writes", &m.journal_maintenance_seconds),
-        ("holdfast_core_round", "Handling all waiting inputs and their outputs once", &m.round_seconds),
-        ("holdfast_disk_sync", "Each fdatasync of a file, of the log and all others", &m.disk.sync_seconds),
-        ("holdfast_disk_directory_sync", "Each fsync of the data directory", &m.disk.directory_sync_seconds),
+        (
+            "holdfast_journal_wait",
+            "Time from submitting a journal batch until its write begins",
+            &m.journal_wait_seconds,
+        ),
+        ("holdfast_journal_sync", "Duration of one journal write and its fdatasync", &m.sync_seconds),
+        (
+            "holdfast_journal_report",
+            "Time from the end of a journal write until the core thread is notified",
+            &m.journal_report_seconds,
+        ),
+        (
+            "holdfast_journal_upkeep",
+            "Duration of journal maintenance between two writes",
+            &m.journal_maintenance_seconds,
+        ),
+        ("holdfast_core_round", "Duration of one iteration of the core event loop", &m.round_seconds),
+        ("holdfast_disk_sync", "Duration of each fdatasync, of the log and all other files", &m.disk.sync_seconds),
+        (
+            "holdfast_disk_directory_sync",
+            "Duration of each fsync of the data directory",
+            &m.disk.directory_sync_seconds,
+        ),
     ];
     for (name, help, histogram) in times {
         registry.register_with_unit(name, help, Unit::Seconds, histogram.clone());
@@ -234,7 +254,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     registry.register("holdfast_journal_sync_batches", "Batches made durable by one sync", m.sync_batches.clone());
     registry.register_with_unit(
         "holdfast_disk_written",
-        "Handed to the operating system for files of the journal",
+        "Bytes written to journal files",
         Unit::Bytes,
         m.disk.written_bytes.clone(),
     );
@@ -246,7 +266,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         let lag = ConstGauge::new(crate::clock_and_randomness::wall_ms().saturating_sub(point_ms) as f64 / 1000.0);
         registry.register_with_unit(
             "holdfast_standby_lag",
-            "Age of the point that this standby has",
+            "Age of the newest recovery point that this standby has read",
             Unit::Seconds,
             lag,
         );
@@ -369,14 +389,19 @@ impl Collector for Identity {
             ("rabbitmq_cluster_permanent_id", &self.cluster),
             ("rabbitmq_endpoint", endpoint),
         ];
-        let help = "The member and the cluster that these series are of";
+        let help = "Identity of this member and its cluster";
         encode_one(encoder, "rabbitmq_identity_info", help, &labels)?;
         let versions = [
             ("rabbitmq_version", self.rabbitmq_version),
             ("holdfast_version", env!("CARGO_PKG_VERSION")),
             ("erlang_version", "none"),
         ];
-        encode_one(encoder, "rabbitmq_build_info", "The version of RabbitMQ whose behaviour this is", &versions)
+        encode_one(
+            encoder,
+            "rabbitmq_build_info",
+            "The RabbitMQ version that this member is compatible with",
+            &versions,
+        )
     }
 }
 
@@ -385,8 +410,8 @@ impl Snapshot {
         let clients = || self.engine.logins.labelled().map(|(protocol, it)| (protocol, [it.accepted, it.refused]));
         let kinds = [
             ("rabbitmq_auth_attempts", "Log-ins", 0..2),
-            ("rabbitmq_auth_attempts_succeeded", "Log-ins that were accepted", 0..1),
-            ("rabbitmq_auth_attempts_failed", "Log-ins that were refused", 1..2),
+            ("rabbitmq_auth_attempts_succeeded", "Successful authentication attempts", 0..1),
+            ("rabbitmq_auth_attempts_failed", "Failed authentication attempts", 1..2),
         ];
         for (name, help, counted) in kinds {
             let mut descriptor = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
@@ -404,14 +429,22 @@ impl Snapshot {
         let e = &self.engine;
         let messages = e.messages_ready + e.messages_unacked + e.dead_letters_waiting;
         [
-            ("rabbitmq_queue_messages_ready", "Messages in them that wait for a consumer", e.messages_ready),
-            ("rabbitmq_queue_messages_unacked", "Messages of them that consumers have", e.messages_unacked),
-            ("rabbitmq_queue_messages_dlx", "Dead letters of them that wait", e.dead_letters_waiting),
+            ("rabbitmq_queue_messages_ready", "Messages ready for delivery", e.messages_ready),
+            ("rabbitmq_queue_messages_unacked", "Messages delivered but not yet acknowledged", e.messages_unacked),
+            ("rabbitmq_queue_messages_dlx", "Dead letters waiting for a target queue", e.dead_letters_waiting),
             ("rabbitmq_queue_messages", "Ready and unacknowledged messages, and waiting dead letters", messages),
-            ("rabbitmq_queue_messages_ready_bytes", "Size of the bodies of the ready ones", e.ready_body_bytes),
-            ("rabbitmq_queue_messages_unacked_bytes", "Size of the bodies of the others", e.unacked_body_bytes),
-            ("rabbitmq_queue_messages_bytes", "Size of all their bodies", e.ready_body_bytes + e.unacked_body_bytes),
-            ("rabbitmq_queue_consumers", "Consumers of these queues", e.queue_consumers),
+            ("rabbitmq_queue_messages_ready_bytes", "Body size of ready messages in bytes", e.ready_body_bytes),
+            (
+                "rabbitmq_queue_messages_unacked_bytes",
+                "Body size of unacknowledged messages in bytes",
+                e.unacked_body_bytes,
+            ),
+            (
+                "rabbitmq_queue_messages_bytes",
+                "Body size of all queued messages in bytes",
+                e.ready_body_bytes + e.unacked_body_bytes,
+            ),
+            ("rabbitmq_queue_consumers", "Consumers subscribed to queues", e.queue_consumers),
         ]
     }
 
@@ -422,27 +455,31 @@ impl Snapshot {
             ("rabbitmq_connections", "Connections currently open", e.connections),
             ("rabbitmq_channels", "Channels currently open", e.channels),
             ("rabbitmq_consumers", "Consumers currently connected", e.consumers),
-            ("rabbitmq_queues", "Queues that this member leads, or has alone", e.queues),
-            ("rabbitmq_global_consumers", "Consumers of clients here", e.consumers),
+            ("rabbitmq_queues", "Queues that this member leads, or that exist only on it", e.queues),
+            ("rabbitmq_global_consumers", "Consumers connected to this member", e.consumers),
             ("rabbitmq_global_publishers", "Channels without a consumer", e.channels.saturating_sub(e.consumers)),
             ("rabbitmq_process_open_fds", "Open file descriptors", self.open_files.0),
             ("rabbitmq_process_max_fds", "Open file descriptors limit", self.open_files.1),
             ("rabbitmq_erlang_uptime_seconds", "Time since this member's start", self.uptime_s),
-            ("rabbitmq_raft_term", "Sum of the terms of the Raft groups here", e.raft.term),
-            ("rabbitmq_raft_commit_index", "Sum of their commit indexes", e.raft.commit),
-            ("rabbitmq_raft_last_written_index", "Sum of their last indexes", e.raft.last),
+            ("rabbitmq_raft_term", "Sum of the terms of the Raft groups on this member", e.raft.term),
             (
-                "rabbitmq_raft_snapshot_index",
-                "Sum of the indexes up to which their logs are compacted",
-                e.raft.snapshot,
-            ),
-            (
-                "rabbitmq_raft_log_commit_index",
-                "The same as rabbitmq_raft_commit_index, by its former name",
+                "rabbitmq_raft_commit_index",
+                "Sum of the commit indexes of the Raft groups on this member",
                 e.raft.commit,
             ),
-            ("rabbitmq_raft_log_last_written_index", "The same for rabbitmq_raft_last_written_index", e.raft.last),
-            ("rabbitmq_raft_log_snapshot_index", "The same for rabbitmq_raft_snapshot_index", e.raft.snapshot),
+            (
+                "rabbitmq_raft_last_written_index",
+                "Sum of the last log indexes of the Raft groups on this member",
+                e.raft.last,
+            ),
+            (
+                "rabbitmq_raft_snapshot_index",
+                "Sum of the indexes up to which the Raft logs on this member are compacted",
+                e.raft.snapshot,
+            ),
+            ("rabbitmq_raft_log_commit_index", "Former name of rabbitmq_raft_commit_index", e.raft.commit),
+            ("rabbitmq_raft_log_last_written_index", "Former name of rabbitmq_raft_last_written_index", e.raft.last),
+            ("rabbitmq_raft_log_snapshot_index", "Former name of rabbitmq_raft_snapshot_index", e.raft.snapshot),
             ("rabbitmq_process_resident_memory_bytes", "Memory used in bytes", resident_bytes()),
             ("rabbitmq_disk_space_available_bytes", "Disk space available in bytes", self.disk_free_bytes),
             (
@@ -467,33 +504,37 @@ impl Snapshot {
             ),
             (
                 "holdfast_cluster_alarm",
-                "1 while some member has an alarm, so that publishers wait here too",
+                "1 while any member has an alarm, which blocks publishers on this member too",
                 u64::from(e.cluster_alarm),
             ),
             ("holdfast_connections_waiting", "New connections that wait for earlier logins", e.waiting_connections),
             ("holdfast_connections_blocked", "Connections that an alarm has blocked", e.blocked_connections),
             (
                 "holdfast_unconfirmed_bytes",
-                "Messages of clients here not taken in yet by their queues",
+                "Bytes published on this member that their queues have not accepted yet",
                 e.unconfirmed_bytes,
             ),
-            ("holdfast_assembling_bytes", "Messages of which only a part has come", e.assembling_bytes),
-            ("holdfast_delivery_backlog_bytes", "Deliveries that clients have not taken yet", e.backlog_bytes),
+            ("holdfast_assembling_bytes", "Bytes of partially received messages", e.assembling_bytes),
+            ("holdfast_delivery_backlog_bytes", "Bytes of deliveries that clients have not read yet", e.backlog_bytes),
             ("holdfast_queues_paused", "Queues led by this member whose deliveries are paused", e.queues_paused),
-            ("holdfast_transient_bytes", "Messages and commands kept for transient queues here", e.transient_bytes),
+            (
+                "holdfast_transient_bytes",
+                "Bytes of messages and commands held for transient queues on this member",
+                e.transient_bytes,
+            ),
             (
                 "holdfast_dead_letters_waiting",
-                "Dead letters of queues led by this member that no queue has taken in yet",
+                "Dead letters of queues led by this member that no queue has accepted yet",
                 e.dead_letters_waiting,
             ),
             (
                 "holdfast_messages_without_consumer",
-                "Messages that wait in queues without a consumer, of those led by this member",
+                "Messages waiting in queues that are led by this member and have no consumer",
                 e.messages_without_consumer,
             ),
             (
                 "holdfast_queues_lacking_replicas",
-                "Queues of the cluster with fewer replicas than they should have, on the members that this one hears",
+                "Under-replicated queues of the cluster, counting replicas on members that this one can reach",
                 e.queues_lacking_replicas,
             ),
             (
@@ -556,45 +597,53 @@ impl Snapshot {
             ),
             (
                 "rabbitmq_global_messages_delivered_get_manual_ack",
-                "Messages got with basic.get, to be acknowledged",
+                "Messages fetched with basic.get, to be acknowledged",
                 e.deliveries.got_acked,
             ),
             (
                 "rabbitmq_global_messages_delivered_get_auto_ack",
-                "Messages got with basic.get, without acknowledgement",
+                "Messages fetched with basic.get, without acknowledgement",
                 e.deliveries.got_unacked,
             ),
-            ("rabbitmq_global_messages_get_empty", "basic.get of an empty queue", e.deliveries.got_empty),
+            ("rabbitmq_global_messages_get_empty", "Calls of basic.get on an empty queue", e.deliveries.got_empty),
             ("rabbitmq_global_messages_redelivered", "Messages delivered again", e.deliveries.redelivered),
             ("rabbitmq_channel_messages_published", "Messages published by clients", e.published),
             ("rabbitmq_channel_messages_confirmed", "Publisher confirms sent", e.confirmed),
             ("rabbitmq_channel_messages_unroutable_returned", "Unroutable messages returned", e.returned),
             ("rabbitmq_channel_messages_unroutable_dropped", "Unroutable messages dropped", e.dropped),
             ("rabbitmq_channel_messages_delivered_ack", "Deliveries to be acknowledged", e.deliveries.consumed_acked),
-            ("rabbitmq_channel_messages_delivered", "Other deliveries to consumers", consumed_unacked),
+            (
+                "rabbitmq_channel_messages_delivered",
+                "Deliveries to consumers with automatic acknowledgement",
+                consumed_unacked,
+            ),
             ("rabbitmq_channel_messages_redelivered", "Messages delivered again", e.deliveries.redelivered),
             ("rabbitmq_channel_messages_acked", "Messages acknowledged by clients", e.acknowledged),
-            ("rabbitmq_channel_get_ack", "Messages got with basic.get, to be acknowledged", e.deliveries.got_acked),
-            ("rabbitmq_channel_get", "Other messages got with basic.get", e.deliveries.got_unacked),
-            ("rabbitmq_channel_get_empty", "basic.get of an empty queue", e.deliveries.got_empty),
+            ("rabbitmq_channel_get_ack", "Messages fetched with basic.get, to be acknowledged", e.deliveries.got_acked),
+            (
+                "rabbitmq_channel_get",
+                "Messages fetched with basic.get and automatic acknowledgement",
+                e.deliveries.got_unacked,
+            ),
+            ("rabbitmq_channel_get_empty", "Calls of basic.get on an empty queue", e.deliveries.got_empty),
             ("rabbitmq_channels_opened", "Channels opened", e.channels_opened),
             ("rabbitmq_channels_closed", "Channels closed", e.channels_closed),
-            ("rabbitmq_queues_declared", "Queues declared by clients here", e.queues_declared),
-            ("rabbitmq_queues_created", "Those of them that were new", e.queues_created),
-            ("rabbitmq_queues_deleted", "Queues deleted by clients here", e.queues_deleted),
+            ("rabbitmq_queues_declared", "Queues declared by clients of this member", e.queues_declared),
+            ("rabbitmq_queues_created", "Queues created by clients of this member", e.queues_created),
+            ("rabbitmq_queues_deleted", "Queues deleted by clients of this member", e.queues_deleted),
             (
                 "rabbitmq_global_messages_dead_lettered_rejected",
-                "Messages dead-lettered since a consumer refused them",
+                "Messages dead-lettered since a consumer rejected them",
                 e.dead_lettered_rejected,
             ),
             (
                 "rabbitmq_global_messages_dead_lettered_delivery_limit",
-                "Messages dead-lettered since they came back too often",
+                "Messages dead-lettered since they exceeded the delivery limit",
                 e.dead_lettered_delivery_limit,
             ),
             (
                 "rabbitmq_global_messages_dead_lettered_expired",
-                "Messages dead-lettered since they had waited too long",
+                "Messages dead-lettered since their TTL expired",
                 e.dead_lettered_expired,
             ),
             (
@@ -605,38 +654,34 @@ impl Snapshot {
             ("rabbitmq_global_messages_unroutable_returned", "Unroutable messages returned", e.returned),
             ("rabbitmq_global_messages_delivered", "Messages delivered to clients", e.delivered),
             ("rabbitmq_global_messages_acknowledged", "Messages acknowledged by clients", e.acknowledged),
-            ("holdfast_publishes_refused", "Publishes refused by a full queue or for too few copies", e.refused),
+            (
+                "holdfast_publishes_refused",
+                "Publishes rejected because a queue was full or had too few in-sync replicas",
+                e.refused,
+            ),
             (
                 "holdfast_commands_resent",
-                "Times that this member sent commands again or asked for a missing answer",
+                "Times that this member resent commands or requested a missing response",
                 e.resent,
             ),
             ("holdfast_raft_proposals", "Raft entries proposed", e.proposals),
             ("holdfast_raft_commands", "Commands sent to the leaders of Raft groups, including repeats", e.commands),
             (
                 "holdfast_journal_damaged_replicas",
-                "Replicas of which records were found to be damaged while they ran",
+                "Running replicas in which damaged records were found",
                 e.journal_damages,
             ),
-            ("holdfast_journal_mended", "Entries that the disk had lost and peers gave back", e.journal_repaired),
-            ("holdfast_repacked_bytes", "Old messages written again to free their log entries", e.repacked_bytes),
-            (
-                "holdfast_replicas_mended",
-                "Replicas that had lost records and have them again, from peers",
-                e.replicas_repaired,
-            ),
-            (
-                "holdfast_replicas_panicked",
-                "Replicas whose code panicked and that began again from their disk",
-                e.replicas_panicked,
-            ),
+            ("holdfast_journal_mended", "Lost log entries that were restored from peers", e.journal_repaired),
+            ("holdfast_repacked_bytes", "Bytes of old messages rewritten to free their log entries", e.repacked_bytes),
+            ("holdfast_replicas_mended", "Damaged replicas that were repaired from peers", e.replicas_repaired),
+            ("holdfast_replicas_panicked", "Replicas that panicked and restarted from disk", e.replicas_panicked),
             (
                 "holdfast_replicas_quarantined",
-                "Replicas that took no part any more and were to be copied anew as a whole",
+                "Replicas that were quarantined and need a full copy from a peer",
                 e.replicas_quarantined,
             ),
-            ("holdfast_failovers", "Failovers that replicas here won", e.failovers),
-            ("holdfast_queues_woken", "Times that a replica of an idle queue got work again", e.queues_woken),
+            ("holdfast_failovers", "Failovers in which a replica on this member became the leader", e.failovers),
+            ("holdfast_queues_woken", "Times that a replica of an idle queue became active again", e.queues_woken),
         ]
     }
 }
@@ -650,11 +695,12 @@ impl Collector for Snapshot {
                 gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)?;
             }
             // Counted where the clients are: a sum over the queues that are led here would fall when a leader moves.
-            let (name, help) = ("rabbitmq_queue_messages_published", "Messages that clients here published to queues");
+            let (name, help) =
+                ("rabbitmq_queue_messages_published", "Messages that clients of this member published to queues");
             let published = ConstCounter::new(self.engine.routed);
             published.encode(encoder.encode_descriptor(name, help, None, published.metric_type())?)?;
         }
-        let (name, help) = ("rabbitmq_raft_commit_latency_seconds", "How long an entry takes to be committed, lately");
+        let (name, help) = ("rabbitmq_raft_commit_latency_seconds", "Recent commit latency of Raft log entries");
         let latency = ConstGauge::new(self.engine.commit_us.unwrap_or(self.engine.write_us) as f64 / 1e6);
         latency.encode(encoder.encode_descriptor(name, help, None, latency.metric_type())?)?;
         let (name, help) =

@@ -9,7 +9,7 @@ use crate::monitoring::shovel_federation_metrics::describe;
 
 pub fn write(out: &mut String, peers: &[PeerTraffic], savings: &TrafficSavings) -> fmt::Result {
     let name = "holdfast_peer_sent_bytes";
-    describe(out, name, "counter", "Sent to another member, after compression")?;
+    describe(out, name, "counter", "Bytes sent to another member, after compression")?;
     for PeerTraffic { peer, from_zone, to_zone, sent_bytes } in peers {
         // PromQL cannot compare two labels.
         let crosses = from_zone != to_zone;
@@ -18,7 +18,7 @@ pub fn write(out: &mut String, peers: &[PeerTraffic], savings: &TrafficSavings) 
         writeln!(out, "{name}_total{{{labels}}} {sent_bytes}")?;
     }
     let name = "holdfast_peer_saved_bytes";
-    describe(out, name, "counter", "What did not have to be sent between members")?;
+    describe(out, name, "counter", "Bytes of traffic saved between members")?;
     for (method, bytes) in [
         ("local_delivery", savings.local_delivery_bytes),
         ("local_pack", savings.pack_bytes),

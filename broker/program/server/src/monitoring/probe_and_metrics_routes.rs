@@ -37,7 +37,7 @@ pub fn router(inbox: Inbox, metrics: Arc<NodeMetrics>, clock: Clock, disk: DiskS
 async fn livez(State(probes): State<Arc<Probes>>) -> Response {
     let silent_ms = (probes.clock.now().0 / 1000).saturating_sub(probes.metrics.last_round_ms.load(Ordering::Relaxed));
     if silent_ms > HANGS_AFTER_MS {
-        return (StatusCode::SERVICE_UNAVAILABLE, format!("the core thread hangs for {silent_ms} ms\n"))
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("the core thread has been stalled for {silent_ms} ms\n"))
             .into_response();
     }
     "ok\n".into_response()

@@ -15,7 +15,7 @@ pub(super) fn write(out: &mut String, metrics: &Metrics) -> fmt::Result {
         }
     }
     let name = "holdfast_confirm_latency_seconds";
-    writeln!(out, "# HELP {name} From routing a message until its confirm.\n# TYPE {name} histogram")?;
+    writeln!(out, "# HELP {name} Time from routing a message until its confirm.\n# TYPE {name} histogram")?;
     for (protocol, histogram) in metrics.confirm_latency.labelled() {
         let limits = LatencyHistogram::LIMITS_US.iter().map(|us| format!("{:?}", *us as f64 / 1e6));
         let mut total = 0;

@@ -18,7 +18,7 @@ pub(super) async fn series(inbox: &Inbox) -> String {
     match tokio::time::timeout(TIMEOUT, inbox.ask(None, manage::Quotas {})).await {
         Ok(Ok(Ok(uses))) if !uses.is_empty() => {
             gauge("holdfast_quota_limit", "A quota of a virtual host or a user", &uses, |it| it.limit)
-                + &gauge("holdfast_quota_used", "What the whole cluster uses of a quota", &uses, |it| it.used)
+                + &gauge("holdfast_quota_used", "Cluster-wide usage of a quota", &uses, |it| it.used)
         }
         _ => String::new(),
     }

@@ -40,12 +40,29 @@ pub fn write_sums(out: &mut String, sums: &LinkTotals) -> fmt::Result {
             writeln!(out, "holdfast_links{{kind=\"{kind}\",state=\"{state}\"}} {count}")?;
         }
     }
-    describe(out, "holdfast_link_held_bytes", "gauge", "Messages that links have taken and still hold")?;
+    describe(
+        out,
+        "holdfast_link_held_bytes",
+        "gauge",
+        "Messages that shovels and federation links have received and still hold",
+    )?;
     writeln!(out, "holdfast_link_held_bytes {}", sums.held_bytes)?;
     for (name, help, count) in [
-        ("holdfast_shovel_forwarded", "Messages that links have brought to their destinations", sums.counts.forwarded),
-        ("holdfast_shovel_duplicates", "Messages that their destinations had already", sums.counts.duplicates),
-        ("holdfast_shovel_dropped", "Messages that links dropped, as no queue wanted them", sums.counts.dropped),
+        (
+            "holdfast_shovel_forwarded",
+            "Messages that shovels and federation links have forwarded",
+            sums.counts.forwarded,
+        ),
+        (
+            "holdfast_shovel_duplicates",
+            "Messages of shovels and federation links that were duplicates at the destination",
+            sums.counts.duplicates,
+        ),
+        (
+            "holdfast_shovel_dropped",
+            "Unroutable messages that shovels and federation links have dropped",
+            sums.counts.dropped,
+        ),
     ] {
         describe(out, name, "counter", help)?;
         writeln!(out, "{name}_total {count}")?;

@@ -107,7 +107,7 @@ impl Startup {
             "/livez" => format!("{progress}\n").into_response(),
             "/readyz" => (unavailable, format!("{progress}\n")).into_response(),
             calls::GetHealth::ROUTE => {
-                let hint = "wait, since a restart would begin again".into();
+                let hint = "wait, since a restart would start over".into();
                 (unavailable, Json(ErrorBody { error: progress.to_string(), hint })).into_response()
             }
             _ => return None,

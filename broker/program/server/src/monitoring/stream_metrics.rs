@@ -17,16 +17,44 @@ pub(super) fn write_sums(out: &mut String, metrics: &Metrics) -> fmt::Result {
     let (usage, lags, producers) = (&metrics.stream_disk_usage, &metrics.stream_lags, &metrics.kafka_producers);
     let sums = [
         ("holdfast_streams", "Streams with a replica on this member", usage.streams),
-        ("holdfast_streams_without_limit", "Those with neither max-age nor max-length-bytes", usage.without_limit),
-        ("holdfast_streams_bytes", "Size of the messages of the streams with a replica here", usage.bytes),
-        ("holdfast_streams_unbounded_bytes", "The same for those without max-length-bytes", usage.unbounded_bytes),
-        ("holdfast_streams_claimed_bytes", "Their limits of size, or their sizes if larger", usage.claimed_bytes),
+        (
+            "holdfast_streams_without_limit",
+            "Streams on this member with neither max-age nor max-length-bytes",
+            usage.without_limit,
+        ),
+        ("holdfast_streams_bytes", "Size of the messages of the streams with a replica on this member", usage.bytes),
+        (
+            "holdfast_streams_unbounded_bytes",
+            "Size of the messages of the streams on this member without max-length-bytes",
+            usage.unbounded_bytes,
+        ),
+        (
+            "holdfast_streams_claimed_bytes",
+            "Sum of the size limits of the streams on this member, or of their sizes if larger",
+            usage.claimed_bytes,
+        ),
         ("holdfast_disk_size_bytes", "Size of the volume of the journal", usage.volume_bytes),
         ("holdfast_streams_named_consumers", "Stored offsets of the streams led by this member", lags.names),
-        ("holdfast_streams_max_lag_messages", "The most messages after one of these offsets", lags.max_messages),
-        ("holdfast_streams_max_lag_seconds", "Age of the oldest message at one of them", lags.max_ms / 1000),
-        ("holdfast_kafka_producers_bytes", "Memory of Kafka's producers and transactions here", producers.bytes),
-        ("holdfast_kafka_producers_limit_bytes", "The limit of that memory", producers.limit_bytes),
+        (
+            "holdfast_streams_max_lag_messages",
+            "Highest lag in messages of a stored offset in the streams led by this member",
+            lags.max_messages,
+        ),
+        (
+            "holdfast_streams_max_lag_seconds",
+            "Age of the oldest unread message at a stored offset in the streams led by this member",
+            lags.max_ms / 1000,
+        ),
+        (
+            "holdfast_kafka_producers_bytes",
+            "Memory of Kafka's producers and transactions on this member",
+            producers.bytes,
+        ),
+        (
+            "holdfast_kafka_producers_limit_bytes",
+            "Memory limit for Kafka's producers and transactions on this member",
+            producers.limit_bytes,
+        ),
         (
             "holdfast_kafka_oldest_transaction_seconds",
             "Age of the oldest open transaction in the partitions led by this member",

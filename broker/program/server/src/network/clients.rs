@@ -155,8 +155,8 @@ impl Clients {
             let Some(permit) = self.acquire_permit().await else {
                 tracing::warn!(
                     client = %from,
-                    "closed a connection without an answer: there are more than limits.connections or the file descriptors \
-                     allow, and as many others are being told so"
+                    "closed a connection without a response: limits.connections or the file descriptor limit is \
+                     reached, and too many other connections are already being rejected"
                 );
                 continue;
             };
@@ -312,7 +312,7 @@ impl Clients {
             ended = writing => ended,
             () = level.until_close_stalls(self.timeout) => Err(io::ErrorKind::TimedOut.into()),
             () = gone => Err(io::Error::new(io::ErrorKind::TimedOut, "its host does not answer")),
-            () = replaced.cancelled() => Err(io::Error::other("others need its room")),
+            () = replaced.cancelled() => Err(io::Error::other("evicted for other connections")),
         };
         let orderly = matches!(ended, Ok(ClosedBy::Core));
         let lingering = orderly.then(|| self.pending_logins.linger(conn.0));

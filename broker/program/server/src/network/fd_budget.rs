@@ -56,7 +56,7 @@ impl Budget {
         let budget = Self::of(getrlimit(Resource::Nofile).current, wanted);
         if budget.clients < wanted {
             tracing::warn!(
-                "at most {} client connections instead of {wanted}: this process may have no more file descriptors; raise \
+                "at most {} client connections instead of {wanted}: this process has too few file descriptors; raise \
                  its limit (ulimit -n, LimitNOFILE)",
                 budget.clients
             );

@@ -102,7 +102,7 @@ pub fn port_in_use(address: SocketAddr, purpose: &str, place: &str) -> Failure {
         ExitKind::Unavailable,
         format!("port {} ({purpose}) is in use", address.port()),
         format!(
-            "see who has it with `{}{}`: stop that, or choose another port {place}",
+            "find the process with `{}{}`: stop that, or choose another port {place}",
             holdfast_os::SHOW_LISTENER,
             address.port()
         ),

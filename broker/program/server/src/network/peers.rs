@@ -118,7 +118,7 @@ impl LinkHandle {
         for payload in payloads.into_iter().map(Into::<Pieces>::into) {
             let is_large = payload.len() >= LARGE_BYTES;
             if payload.len() > MAX_PAYLOAD_BYTES {
-                tracing::error!(bytes = payload.len(), "dropped a frame for another member, which is too large");
+                tracing::error!(bytes = payload.len(), "dropped an oversized frame for another member");
                 continue;
             }
             if is_large && queued > max_queued && is_sent_again(payload.first()) {
@@ -220,7 +220,7 @@ impl Peers {
             let (peers, acceptor) = (self.clone(), self.tls.from_peer());
             unauthenticated.serve(|known| async move {
                 if let Err(error) = peers.accepted(acceptor, stream, from, known).await {
-                    tracing::info!(%from, %error, "refused a link");
+                    tracing::info!(%from, %error, "rejected a peer connection");
                 }
             });
         }
@@ -379,7 +379,7 @@ impl Peers {
                 }
                 Err(FrameError::Io(error)) => return error.to_string(),
                 Err(error) => {
-                    tracing::warn!(%error, "closed a link that sent invalid frames");
+                    tracing::warn!(%error, "closed a peer connection that sent invalid frames");
                     return error.to_string();
                 }
             }

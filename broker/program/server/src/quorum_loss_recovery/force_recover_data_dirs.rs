@@ -108,7 +108,7 @@ impl StoppedDir {
         let inventory = match take_inventory(&found, &reader) {
             Ok(dir_inventory) => dir_inventory,
             Err(InventoryError::Blank) if found.identity.is_none() && !found.groups.is_empty() => {
-                let what = "both copies of its identity are missing, so nobody can tell whose data this is";
+                let what = "both copies of its identity are missing, so it is unknown which member it belongs to";
                 return Err(to_failure(path, ExitKind::Data, what, "leave this directory out; nothing was changed"));
             }
             Err(InventoryError::Blank) => return Ok(None),
@@ -155,7 +155,7 @@ impl StoppedDir {
         let files = RealFileSystem::new(at).map_err(|error| io_failure(at, "cannot be made", error))?;
         // Without this record, an interrupted recovery could not be continued.
         write_record(at, record)?;
-        let nonce = random_u64().map_err(|error| io_failure(at, "no random numbers", error))?;
+        let nonce = random_u64().map_err(|error| io_failure(at, "cannot generate random numbers", error))?;
         let config = JournalConfig { nonce, ..JournalConfig::default() };
         let made = Journal::open(files, config).map_err(Into::into);
         let made = made.and_then(|(mut journal, _)| {
@@ -175,7 +175,7 @@ impl StoppedDir {
         let name = format!("{OLD_JOURNAL}{}", self.dir_inventory.survey.epoch);
         let more = (2..100).map(|number| format!("{name}-{number}"));
         let free = std::iter::once(name.clone()).chain(more).find(|name| !self.path.join(name).exists());
-        free.ok_or_else(|| io_failure(self.path(), "there is no free name for the old journal", "a hundred are taken"))
+        free.ok_or_else(|| io_failure(self.path(), "there is no free name for the old journal", "100 names are in use"))
     }
 }
 

@@ -88,7 +88,7 @@ impl Certificates {
         self.verify_at(UnixTime::now()).map_err(|error| match error {
             // `BadSignature` means another CA with the same name.
             rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-                mismatch("none of the authorities has signed the certificate")
+                mismatch("none of the CAs has signed the certificate")
             }
             error => mismatch(&error.to_string()),
         })
@@ -196,7 +196,7 @@ pub(crate) fn bad(path: &Path, why: &str) -> Failure {
 pub(crate) fn mismatch(why: &str) -> Failure {
     Failure::new(
         ExitKind::Config,
-        format!("the certificate, its key and the authorities do not fit together: {why}"),
+        format!("the certificate, its key and the CAs do not match: {why}"),
         "check the files under `tls` and `clients.tls` in the configuration",
     )
 }
@@ -228,7 +228,7 @@ mod tests {
         // rcgen's default expiry: the first second of the year 4096.
         assert_eq!(certificates.expires_s(), Some(67_090_118_400));
         let untrusted = Certificates::load(&TlsFiles { ca: other.ca, ..files }).unwrap();
-        assert!(untrusted.check().unwrap_err().problem.contains("none of the authorities has signed"));
+        assert!(untrusted.check().unwrap_err().problem.contains("none of the CAs has signed"));
     }
 
     /// Regression: the first certificate in such a file was ignored, and the next one in the chain was used as the

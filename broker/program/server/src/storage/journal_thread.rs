@@ -192,7 +192,7 @@ pub fn start<F: HoldingFileSystem>(
         if let Err(error) = writer.work(&work).and_then(|()| writer.close(&work)) {
             failed(Failure::new(
                 ExitKind::Io,
-                format!("the journal cannot go on: {error}"),
+                format!("the journal cannot continue: {error}"),
                 "nothing confirmed is lost; free or repair the disk and start this member again",
             ));
         }
@@ -304,7 +304,7 @@ impl<F: HoldingFileSystem> Writer<F> {
                 return Ok(());
             }
             self.metrics.journal_maintenance_seconds.observe(began.elapsed().as_secs_f64());
-            report_if_slow("the journal's upkeep", began, 0);
+            report_if_slow("journal maintenance", began, 0);
             if pauses {
                 self.pause()?;
             }
@@ -322,7 +322,7 @@ impl<F: HoldingFileSystem> Writer<F> {
         self.metrics.sync_seconds.observe(took.as_secs_f64());
         self.metrics.journal_writes.inc();
         self.metrics.journal_write_us.inc_by(took.as_micros() as u64);
-        report_if_slow("writing and syncing what was to be confirmed", began, bytes);
+        report_if_slow("writing and syncing the journal", began, bytes);
         self.metrics.sync_batches.observe(together.len() as f64);
         self.metrics.journal_backlog_bytes.fetch_sub(bytes, Ordering::Relaxed);
         together.clear();

@@ -45,7 +45,7 @@ impl ReadRetries {
                 return Err(error);
             };
             if left == RETRIES {
-                tracing::warn!(%error, "the disk cannot read; trying again for {:?}", self.pause * RETRIES);
+                tracing::warn!(%error, "cannot read from the disk; retrying for {:?}", self.pause * RETRIES);
             }
             thread::sleep(self.pause);
         }

@@ -236,8 +236,8 @@ impl Core {
         let took = began.elapsed();
         if took >= SLOW_ROUND {
             tracing::warn!(
-                "this member stood still for {} ms, over {arrived} arrivals; if nothing large was asked of it, its \
-                 container lacks CPU (see its throttling), or its disk was slow to give what it read",
+                "this member stood still for {} ms, over {arrived} inputs; unless a request was large, check its \
+                 container for CPU throttling, and its disk for slow reads",
                 took.as_millis()
             );
         }
@@ -336,7 +336,7 @@ impl Core {
             }
             Output::LinkClose { link, reason } => {
                 if let Some(entry) = self.links.get(&link) {
-                    tracing::info!(%reason, "closing a link to another member");
+                    tracing::info!(%reason, "closing a peer connection");
                     entry.handle.cut();
                 }
             }
@@ -400,7 +400,7 @@ impl Core {
             if let Some(entry) = self.links.get_mut(&link)
                 && !entry.handle.send(std::mem::take(&mut entry.pending))
             {
-                tracing::warn!("cut a link to another member, which does not take what it is sent");
+                tracing::warn!("closed a peer connection, since the other member is not reading from it");
             }
         }
         while let Some(conn) = self.touched_clients.pop() {

@@ -52,7 +52,7 @@ pub enum Incoming {
 pub enum Failure {
     #[error("does not speak AMQP 0-9-1")]
     NotAmqp,
-    #[error("does not offer the log-in mechanism {0}")]
+    #[error("does not offer the login mechanism {0}")]
     NoMechanism(&'static str),
     #[error("has sent bad AMQP: {0}")]
     Malformed(#[from] WireError),

@@ -277,7 +277,7 @@ impl ExchangeLink {
                 self.warning = Some(Problem {
                     cause: format!("the upstream's queue keeps its earlier settings: {}", refusal.text),
                     advice: format!(
-                        "delete the queue '{}' there while it is empty; the link makes it anew",
+                        "delete the queue '{}' there while it is empty; the link creates it again",
                         self.queue
                     ),
                 });

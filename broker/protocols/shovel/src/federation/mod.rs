@@ -115,7 +115,7 @@ impl Declaration {
 fn refused(attempt: &str, refusal: &Refusal) -> Problem {
     let advice = match refusal.code {
         403 => "give the upstream's user the permissions to configure, write and read what the error names",
-        _ => "correct at the upstream what the error names; the link tries again by itself",
+        _ => "fix this error at the upstream; the link retries automatically",
     };
     Problem { cause: format!("the upstream refused to {attempt}: {}", refusal.text), advice: advice.to_owned() }
 }

@@ -6,7 +6,7 @@ use super::message_buffer::Address;
 use crate::client::Failure;
 use crate::status::Problem;
 
-const SEE_ITS_LOG: &str = "look into the log of that broker";
+const SEE_ITS_LOG: &str = "check the log of that broker";
 pub(super) const DELIVERY_LIMIT: &str = ". Until then, each pause, restart or reconnection of the link counts towards \
     the source queue's delivery limit, which drops or dead-letters the waiting messages. RabbitMQ 4 gives quorum queues a \
     limit of 20: raise it with the policy key `delivery-limit`";
@@ -73,17 +73,20 @@ pub(super) fn consumer_refused(end: &str, code: u16, text: &str) -> Problem {
 
 pub(super) fn too_large(end: &str, bytes: u64, max_bytes: u64, is_lost: bool) -> Problem {
     let fate = if is_lost { "with `no-ack` it is lost" } else { "it stays unacknowledged" };
-    let advice = "raise this cluster's limit on the size of messages, or pause the link and take the message away";
+    let advice = "raise this cluster's limit on the size of messages, or pause the link and remove the message";
     problem(format!("{end} has sent a message of {bytes} bytes, and the limit is {max_bytes}: {fate}"), advice)
 }
 
 pub(super) fn alarm(end: &str, reason: &str) -> Problem {
-    problem(format!("{end} blocks publishers: {reason}"), "free memory or disk there; the link then goes on by itself")
+    problem(
+        format!("{end} blocks publishers: {reason}"),
+        "free memory or disk there; the link then resumes automatically",
+    )
 }
 
 pub(super) fn stalled(end: &str, limit_us: u64) -> Problem {
     let advice = "check that the broker is healthy, and that its queues have a majority of their replicas";
-    problem(format!("{end} has taken no message for {} s", limit_us / 1_000_000), advice)
+    problem(format!("{end} has accepted no message for {} s", limit_us / 1_000_000), advice)
 }
 
 fn target(Address { exchange, routing_key }: &Address) -> String {
@@ -110,8 +113,8 @@ pub(super) fn unroutable(end: &str, address: &Address) -> Problem {
 }
 
 pub(super) fn properties_too_long(end: &str, address: &Address) -> Problem {
-    let cause = format!("{end} has too small frames for the headers of a message for {}", target(address));
-    problem(cause, "pause the link and take the message away; at RabbitMQ, `frame_max` can be raised instead")
+    let cause = format!("{end} has a frame_max that is too small for the headers of a message for {}", target(address));
+    problem(cause, "pause the link and remove the message; at RabbitMQ, `frame_max` can be raised instead")
 }
 
 pub(super) fn publish_refused(end: &str, code: u16, text: &str) -> Problem {
@@ -119,7 +122,7 @@ pub(super) fn publish_refused(end: &str, code: u16, text: &str) -> Problem {
         403 => "let the URI's user write to the exchange",
         404 => "declare the exchange there",
         406 if text.contains("user_id") => "give the URI's user the tag `impersonator`, or replace the `user_id`",
-        406 => "raise the limit that is named, or pause the link and take the message away",
+        406 => "raise the limit that is named, or pause the link and remove the message",
         _ => SEE_ITS_LOG,
     };
     problem(format!("{end} has refused a message: {code} {text}"), advice)

@@ -171,7 +171,7 @@ fn an_alarm_or_missing_confirms_block_the_link() {
     world.pass(14_000);
     world.shows(State::Running, &["pending: 3"]);
     world.pass(1000);
-    world.shows(State::Blocked, &["has taken no message for 15 s"]);
+    world.shows(State::Blocked, &["has accepted no message for 15 s"]);
     world.destination.holds_confirms = false;
     world.pass(0);
     world.shows(State::Running, &["pending: 0"]);

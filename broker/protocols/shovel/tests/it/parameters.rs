@@ -82,7 +82,7 @@ fn a_wrong_uri_is_refused_without_being_quoted() {
         ("amqp://u:SECRET@far/%ff", "must be UTF-8"),
         ("amqps://", "needs a host"),
         ("amqp://far?SECRET", "NAME=VALUE"),
-        ("amqp://far?heartbeat=SECRET", "`heartbeat` is no whole number"),
+        ("amqp://far?heartbeat=SECRET", "`heartbeat` is not a whole number"),
         ("amqp://far?frame_max=100", "at least 4096"),
         ("amqps://far?verify=SECRET", "verify_peer or verify_none"),
         ("amqps://far?keyfile=s/k", "needs `certfile`"),

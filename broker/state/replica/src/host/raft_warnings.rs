@@ -60,7 +60,7 @@ impl RaftWarnings {
         let ended = std::mem::take(&mut *self.counts.lock());
         for Seen { lines, left_out } in ended.into_values() {
             if let Some((group, text)) = left_out {
-                warn!(%group, "raft: {text} (the first of {} such lines that were left out)", lines - LINES);
+                warn!(%group, "raft: {text} (the first of {} such lines that were suppressed)", lines - LINES);
             }
         }
     }

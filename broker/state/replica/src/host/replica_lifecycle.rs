@@ -102,7 +102,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let key = spec.key;
         let conf = conf_state(&spec.voters, &spec.learners);
         let vote = spec.leader.map_or(0, |leader| leader.0);
-        info!(group = %id, leader = vote, "a group is born");
+        info!(group = %id, leader = vote, "created a Raft group");
         let stored = StoredConf { conf: conf.clone(), ..StoredConf::default() };
         self.write_initial_record(key, INITIAL_TERM, vote, INITIAL_INDEX, &stored, &spec.machine);
         if spec.leader == Some(self.cx.me) {

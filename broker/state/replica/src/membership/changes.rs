@@ -78,7 +78,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn check_addition(&self, replica: ReplicaId) -> Result<(), ProposeError> {
         if replica.member.0 == 0 || replica.member.0 > u64::from(u32::MAX) {
-            return bad(format!("{} is no member's number", replica.member));
+            return bad(format!("{} is not a member id", replica.member));
         }
         match self.replica_on(replica.member) {
             Some(present) => bad(format!("member {} is in the group already, as replica {present}", replica.member)),
@@ -110,8 +110,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             voters.iter().chain(promote).filter(|replica| !leave.contains(replica)).copied().collect();
         let able = left.iter().filter(|replica| self.is_caught_up(**replica, cx)).count();
         if left != voters && able <= left.len() / 2 {
-            let text =
-                format!("of the {} voters that would be left only {able} are up and have everything", left.len());
+            let text = format!("of the {} voters that would be left only {able} are up and caught up", left.len());
             return bad(text);
         }
         Ok(())

@@ -304,7 +304,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 self.store_payloads(from, chunk, payloads, cx);
             }
             Err(Malformed) => {
-                warn!(group = %self.id, %from, "a raft snapshot does not verify");
+                warn!(group = %self.id, %from, "a raft snapshot failed verification");
                 let unreadable = self.incoming.take().and_then(|incoming| incoming.unreadable);
                 if let Some(error) = unreadable.filter(DecodeError::is_of_newer_build) {
                     self.outdated = Some(QuarantineCause::unreadable("the state that its leader sends", &error));
@@ -376,7 +376,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let is_over = |incoming: &mut Box<Incoming<M>>| incoming.out_of_space && incoming.is_durable();
         let Some(incoming) = self.incoming.take_if(is_over) else { return };
         let (from, bytes) = (incoming.from, incoming.bytes);
-        warn!(group = %self.id, %from, bytes, "the disk has too little room for a raft snapshot; make the volume larger");
+        warn!(group = %self.id, %from, bytes, "the disk has too little space for a raft snapshot; make the volume \
+                                               larger");
         self.space_backoff = Some(SpaceBackoff::again(self.space_backoff, bytes, cx.now, cx.config.snapshot_give_up));
         cx.disk_budget.give_back(bytes);
         self.received = None;
@@ -420,7 +421,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let bodies = match found.collect::<Result<Bodies, u64>>() {
             Ok(bodies) => bodies,
             Err(index) => {
-                warn!(group = %self.id, index, "a payload that should be here is not; asking for all of them");
+                warn!(group = %self.id, index, "an expected payload is missing; requesting all payloads");
                 (self.distrust_bodies, self.received) = (true, None);
                 self.answer_snapshot(from, offer.id, SnapshotState::Refused, cx);
                 return;

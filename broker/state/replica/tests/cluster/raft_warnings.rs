@@ -62,7 +62,8 @@ fn the_same_warning_of_many_groups_is_counted() {
     });
     let written = |group| format!("{STEPPED_DOWN} group={}", RaftGroupId(group));
     let mut expected: Vec<String> = (10..15).map(written).collect();
-    expected.push(format!("{STEPPED_DOWN} (the first of 35 such lines that were left out) group={}", RaftGroupId(15)));
+    expected
+        .push(format!("{STEPPED_DOWN} (the first of 35 such lines that were suppressed) group={}", RaftGroupId(15)));
     expected.push(written(50));
     assert_eq!(lines, expected);
 }

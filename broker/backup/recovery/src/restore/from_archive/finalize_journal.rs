@@ -133,7 +133,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
 pub fn check_bootstrap_member<F: FileSystem>(files: &F) -> Result<Contents, SourceError> {
     let (found, reader) = inspect_with_reader(files, InspectionDepth::AsAtStart)?;
     let wrong =
-        |why: String| SourceError::Invalid(format!("the restored journal is not whole, and is not used: {why}"));
+        |why: String| SourceError::Invalid(format!("the restored journal is incomplete, and is not used: {why}"));
     let own = found.identity.and_then(|bytes| Identity::decode(&bytes).ok()?.membership);
     let own = own.ok_or_else(|| wrong("it has no identity".into()))?;
     let voter = ReplicaId { member: own.member, generation: SOURCE_GENERATION };
@@ -146,7 +146,7 @@ pub fn check_bootstrap_member<F: FileSystem>(files: &F) -> Result<Contents, Sour
             RaftGroupCopy::<AnyMachine>::read(group, &reader).and_then(|copy| copy.live_payloads().map(|_| copy));
         let copy = copy.map_err(|why| wrong(format!("{key}: {why}")))?;
         if !expected.remove(&key) || copy.memberships != [vec![vec![voter]]] {
-            return Err(wrong(format!("{key} is not as the metadata have it")));
+            return Err(wrong(format!("{key} does not match the metadata")));
         }
         let others = copy.machine.meta().into_iter().flat_map(|meta| meta.groups());
         let others = others.filter(|(group, info)| *group != RaftGroupId::META && info.changed_at > 0);

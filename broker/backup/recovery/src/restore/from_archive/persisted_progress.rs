@@ -44,7 +44,7 @@ impl ProgressRecord {
         let stored =
             recovered.groups.iter().find(|group| group.key == PROGRESS_KEY).and_then(|it| it.checkpoint.as_ref());
         let decoded = stored.filter(|it| it.conf == FORMAT).and_then(|it| Codec::from_bytes(&it.machine).ok());
-        let unknown = || SourceError::Outdated("it is no unfinished restore of this version".into());
+        let unknown = || SourceError::Outdated("it is not an unfinished restore of this version".into());
         let ((nonce, bookmark), (point, behind)) = decoded.ok_or_else(unknown)?;
         Ok(Some(ProgressRecord { nonce, bookmark, point, behind }))
     }

@@ -49,14 +49,14 @@ impl Coordinator {
     fn open_loop(&mut self, cluster: &Cluster, cx: &Cx) -> Result<&mut CoordinatorLoop, AdminError> {
         need_archive(cluster, cx)?;
         if let Some(why) = stop_serving_on_takeover::why_closed(cluster.metadata()) {
-            return Err(refused(AdminErrorKind::Conflict, why, "its archive takes no changes"));
+            return Err(refused(AdminErrorKind::Conflict, why, "its archive is read-only"));
         }
         let Some(feed) = self.main_loop.as_deref_mut().filter(|_| cluster.lease_fresh(cx)) else {
             let leader = cluster.leaders.leader_of(RaftGroupId::META);
             let name = leader
                 .filter(|leader| *leader != cluster.me())
                 .and_then(|leader| cluster.member_view().name_of(leader));
-            let hint = name.map_or("ask again soon".to_owned(), |name| format!("ask member '{name}'"));
+            let hint = name.map_or("retry shortly".to_owned(), |name| format!("ask member '{name}'"));
             let error = "this member does not lead the metadata, which coordinates the archive";
             return Err(refused(AdminErrorKind::Unavailable, error, &hint));
         };
@@ -127,7 +127,7 @@ impl Coordinator {
         };
         if !cluster.lease_fresh(cx) {
             let error = "this member is not in touch with a majority of the cluster";
-            return Err(refused(AdminErrorKind::Unavailable, error, "ask another member, or again later"));
+            return Err(refused(AdminErrorKind::Unavailable, error, "ask another member, or retry later"));
         }
         if is_done {
             return Ok(Some(AdminReply::Done));

@@ -168,7 +168,7 @@ impl PageStore {
             Ok(outcome) => outcome,
             Err(error) if job.is_pruning => {
                 let ArchiveProblem { state, text } = ArchiveProblem::from(&error);
-                let text = format!("what retention has given up cannot be deleted: {text}");
+                let text = format!("cannot delete objects that are past retention: {text}");
                 let attempt =
                     if state == ArchiveState::StoreRefuses { now.since(self.pruning_since).as_secs() } else { 0 };
                 let pause = PRUNE_AGAIN.max(Duration::from_secs(attempt * PAUSE_PER_ATTEMPT));

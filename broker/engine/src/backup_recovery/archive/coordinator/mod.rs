@@ -143,7 +143,7 @@ impl Coordinator {
             Some(feed) => match (feed.problem(cluster, cx), feed.broadcaster.undrained(closing, cluster)) {
                 (Some(problem), _) => problem.text,
                 (None, busy) if busy.is_empty() => "the archive has not caught up".to_owned(),
-                (None, busy) => format!("some queues have not taken what the clients of {} sent", busy.join(", ")),
+                (None, busy) => format!("some queues have not stored what the clients of {} sent", busy.join(", ")),
             },
         };
         let why = format!("no exact point was stored within {} s; {cause}", HANDS_OVER_WITHIN.as_secs());

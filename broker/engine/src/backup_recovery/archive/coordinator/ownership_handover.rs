@@ -77,7 +77,7 @@ pub(super) fn next_action(head: &Head, record: &ArchiveRecord, own: &Position<'_
         }
         (Some(_), Some(_)) => CoordinatorAction::Feed(OwnershipTransition::Tail { is_last: false }),
         (Some(Superseded { by, .. }), None) => {
-            let text = format!("the store no longer has the claim of '{by}', so the tail cannot be archived");
+            let text = format!("the bucket no longer has the fencing record of '{by}', so the tail cannot be archived");
             CoordinatorAction::Keep(ArchiveProblem::new(ArchiveState::ArchiveDamaged, text))
         }
     }

@@ -123,7 +123,7 @@ impl PendingBackups {
         let waits_for = match pending_backup.has_base(head) {
             false if owed.count > 0 => format!("the states of {owed}"),
             _ if queues_behind.count > 0 && !allow_partial => {
-                format!("an exact point; behind are {queues_behind}")
+                format!("an exact point; these queues are behind: {queues_behind}")
             }
             false => "a base".to_owned(),
             true => "the next point".to_owned(),

@@ -100,7 +100,8 @@ impl StatusListener {
             match &present {
                 (_, Some(Superseded { by, point, tail_archived: false, .. })) => {
                     let point = point.point;
-                    let text = format!("archive: '{by}' has taken over at point {point}: clients are refused for good");
+                    let text =
+                        format!("archive: '{by}' has taken over at point {point}: clients are permanently rejected");
                     cx.event(Severity::Warning, text);
                 }
                 (_, Some(Superseded { by, .. })) => {
@@ -172,15 +173,18 @@ fn hand_over(record: &ArchiveRecord) -> Option<HandOver> {
         Stage::HandedOver => {
             (HandOverStage::HandedOver, "the cluster is handed over: a standby can switch over".into())
         }
-        Stage::TakingBack => {
-            (HandOverStage::TakingBack, "clients are refused until the store has taken the hand-over back".into())
-        }
+        Stage::TakingBack => (
+            HandOverStage::TakingBack,
+            "clients are rejected until the hand-over is cancelled in object storage".into(),
+        ),
         Stage::GivingUp => {
-            let text = format!("the hand-over has failed, and clients are refused until the store knows that: {why}");
+            let text = format!(
+                "the hand-over has failed, and clients are rejected until that is recorded in object storage: {why}"
+            );
             (HandOverStage::TakingBack, text)
         }
         Stage::TakenBack => (HandOverStage::TakenBack, "the hand-over is taken back, and clients are served".into()),
-        Stage::GivenUp => (HandOverStage::GivenUp, format!("the hand-over is given up, and clients are served: {why}")),
+        Stage::GivenUp => (HandOverStage::GivenUp, format!("the hand-over is aborted, and clients are served: {why}")),
     };
     Some(HandOver { id: id.clone(), stage, message: Some(message) })
 }

@@ -91,13 +91,13 @@ impl Limiter {
         if cx.now >= self.next_warning {
             self.next_warning = cx.now + WARN_EVERY;
             let (what, outcome) = match are_pins {
-                true => ("unfinished states", "they begin again"),
+                true => ("unfinished states", "they restart from scratch"),
                 false => ("logs", "the archive may get a gap"),
             };
             let groups = counted(groups, "group");
             let text = format!(
-                "archive: this member keeps {bytes} bytes in {entries} entries that the archive lacks, and may keep \
-                 {max_bytes}. It gives up the {what} of {groups}, so {outcome}. Check the store, or raise \
+                "archive: this member keeps {bytes} bytes in {entries} entries that are not archived yet, and the \
+                 limit is {max_bytes}. It drops the {what} of {groups}, so {outcome}. Check object storage, or raise \
                  archive.maxBacklog and the free space on the disk"
             );
             cx.event(Severity::Warning, text);

@@ -133,7 +133,7 @@ fn entitlement(id: &ClientId, gate: ClientGate<'_>) -> Entitlement {
 fn abandoned() -> Refusal {
     Refusal::new(
         ReplyCode::ConnectionForced,
-        "the client has hung up before CONNACK, so its stored session is kept as it is",
+        "the client has disconnected before CONNACK, so its stored session is kept as it is",
     )
 }
 

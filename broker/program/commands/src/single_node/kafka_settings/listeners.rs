@@ -86,7 +86,7 @@ fn of_host_name(properties: &mut Properties) -> Result<Option<DeclaredListener>,
     let advertised_port = properties.value("advertised.port").unwrap_or(port.to_string());
     let endpoint = |address: String| {
         Endpoint::parse(&format!("PLAINTEXT://{address}"))
-            .ok_or_else(|| Unusable(format!("{address:?} is no address: correct {} or its port", host.name)))
+            .ok_or_else(|| Unusable(format!("{address:?} is not an address: correct {} or its port", host.name)))
     };
     let advertised = endpoint(format!("{}:{advertised_port}", host.value))?;
     Ok(Some(DeclaredListener { bound: endpoint(format!(":{port}"))?, advertised }))

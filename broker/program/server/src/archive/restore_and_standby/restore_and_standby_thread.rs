@@ -235,8 +235,8 @@ impl Worker {
             None => Orders::new(until, allow_partial),
             Some(orders) if orders.order.until == until => orders,
             Some(_) => {
-                let hint = "DELETE /v1/source removes what was read; GET /v1/source shows the order";
-                return Err(conflict("this member reads the archive with another order", hint));
+                let hint = "DELETE /v1/source removes what was read; GET /v1/source shows the current request";
+                return Err(conflict("this member reads the archive for a different request", hint));
             }
         };
         orders.order.allow_partial = allow_partial;
@@ -250,7 +250,7 @@ impl Worker {
             self.orders.clone().ok_or_else(|| conflict("this member reads no archive", "PUT /v1/source first"))?;
         match (orders.is_standby(), bootstrap.promotion) {
             (true, None) => return Err(bad("this member is a standby".into(), "name the promotion")),
-            (false, Some(_)) => return Err(bad("this member is no standby".into(), "leave the promotion out")),
+            (false, Some(_)) => return Err(bad("this member is not a standby".into(), "leave the promotion out")),
             _ => {}
         }
         if let Some(successor) = &orders.successor {
@@ -262,7 +262,7 @@ impl Worker {
             return Err(conflict(error, "promote it with that id"));
         }
         let Some(Standby { restore, .. }) = self.standby.as_ref().filter(|it| it.restore.point().is_some()) else {
-            return Err(conflict("this member has no point yet", "wait: GET /v1/source says how far it is"));
+            return Err(conflict("this member has no point yet", "wait: GET /v1/source shows the progress"));
         };
         let checked = restore.check_cluster(&bootstrap.cluster(MemberUuid(0), 0));
         checked.map_err(|error| bad(error.to_string(), "correct the new cluster"))?;
@@ -275,7 +275,7 @@ impl Worker {
         let outcome = match self.orders.clone() {
             None => return Duration::MAX,
             Some(_) if self.around.metrics.cluster.get().is_some() => {
-                tracing::info!("this member has joined a cluster, and gives up what it has read of an archive");
+                tracing::info!("this member has joined a cluster, and discards what it has read of an archive");
                 self.discard().map(|()| Duration::MAX).map_err(Problem::from)
             }
             Some(orders) => self.work(&orders),
@@ -283,7 +283,7 @@ impl Worker {
         self.standby.take_if(|standby| standby.restore.is_broken());
         let outcome = match outcome {
             Err(Problem { is_outdated: true, message, .. }) => {
-                tracing::warn!("the archive is read anew: {message}");
+                tracing::warn!("the archive is read again from the start: {message}");
                 self.standby = None;
                 self.shared.shown().progress.point = None;
                 restore_from_archive::start_over(&self.data_dir).map(|()| POLL_INTERVAL).map_err(Problem::from)
@@ -436,6 +436,6 @@ fn bootstrapped(data_dir: &Path, shared: &Shared) -> Result<Failure, Failure> {
     let progress = Record::load(&data_dir.join(JOURNAL))?.map(|record| record.progress).unwrap_or_default();
     let (cluster, point) = (progress.cluster_id.clone().unwrap_or_default(), progress.point.unwrap_or_default().point);
     shared.shown().progress = progress;
-    let problem = format!("the archive was read to point {point}: this member is the founder of cluster {cluster}");
+    let problem = format!("the archive was read to point {point}: this member has bootstrapped cluster {cluster}");
     Ok(Failure::new(ExitKind::Temporary, problem, "start this member again"))
 }

@@ -25,7 +25,9 @@ pub(super) fn retry_fencing(mut record: Record, journal: &Path, mut opener: Open
                 record.progress.unfenced = false;
                 // Without the file, the next start finds the claim in the store.
                 record.store(journal).unwrap_or_else(|failure| tracing::warn!("{failure}"));
-                tracing::info!("the store has the claim of the forced failover: the former primary is fenced");
+                tracing::info!(
+                    "the bucket has the fencing record of the forced failover: the former primary is fenced"
+                );
                 return shared.shown().progress = record.progress;
             }
             Err(problem) => problem,

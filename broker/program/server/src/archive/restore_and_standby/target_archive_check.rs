@@ -21,7 +21,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 const CHECK_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
-const NEW_URL: &str = "give this cluster a new URL for its archive; to go on from what that one has, name it in \
+const NEW_URL: &str = "give this cluster a new URL for its archive; to continue from the existing archive, name it in \
                        bootstrap.recovery (or in `source`, without Kubernetes)";
 
 pub(crate) struct OwnArchive {
@@ -58,7 +58,7 @@ impl OwnArchive {
             None => format!("no answer in {} s", RESPONSE_TIMEOUT.as_secs()),
         };
         let error = format!("it is not known whether the archive {} is empty: {why}", self.config.store.url);
-        Err(unavailable(error, "see that its store answers, and repeat the request"))
+        Err(unavailable(error, "check that its object storage is available, and repeat the request"))
     }
 
     /// Tries the store and the keys while this member is a standby, so that a fault does not first show at the promotion.

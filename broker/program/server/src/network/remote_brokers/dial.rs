@@ -30,7 +30,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Socket for T {}
 /// Why a name was not resolved. All who wait for the name get a clone.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum LookupError {
-    #[error("{waiting} other names wait for an answer")]
+    #[error("{waiting} other DNS lookups are pending")]
     Busy { waiting: usize },
     #[error(transparent)]
     System(#[from] Arc<io::Error>),

@@ -112,8 +112,9 @@ pub(super) fn problem(uri: &Uri, error: &io::Error) -> Option<Problem> {
     let certificate = |problem: &str| format!("the certificate of {place} {problem}");
     let (cause, advice) = match error.get_ref()?.downcast_ref::<Error>()? {
         Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature) => (
-            certificate("is not signed by an authority that the link trusts"),
-            "put the authority into a Secret of shovels.secretNames, and name it in the URI: ?cacertfile=SECRET/KEY",
+            certificate("is not signed by a CA that the link trusts"),
+            "put the CA certificate into a Secret of shovels.secretNames, and name it in the URI: \
+             ?cacertfile=SECRET/KEY",
         ),
         Error::InvalidCertificate(Bad::NotValidForName | Bad::NotValidForNameContext { .. }) => (
             certificate("is for other names"),
@@ -123,7 +124,7 @@ pub(super) fn problem(uri: &Uri, error: &io::Error) -> Option<Problem> {
             Bad::Expired | Bad::ExpiredContext { .. } | Bad::NotValidYet | Bad::NotValidYetContext { .. },
         ) => (certificate("has expired, or is not valid yet"), "renew it, and check the clocks"),
         Error::InvalidCertificate(_) => (
-            certificate("is not fit for a server"),
+            certificate("is not a valid server certificate"),
             "give that broker an X.509 version 3 certificate for servers, or name its self-signed one as cacertfile",
         ),
         Error::AlertReceived(Alert::CertificateRequired) => (
