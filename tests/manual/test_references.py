@@ -61,5 +61,21 @@ def test_named_rust_files_exist() -> None:
         pytest.fail("No file in Git has a path that ends with these:\n" + "\n".join(complaints))
 
 
+@pytest.mark.parametrize(
+    ("label", "files", "definition"),
+    [
+        ("Test", "broker/*.rs", r"#\[(?:tokio::)?test\b.*\]\s+(?:async )?fn (\w+)"),
+        ("Planted bug", "broker/sim/src/mutants.rs", r"(?m)^    (\w+),$"),
+    ],
+    ids=["tests", "planted-bugs"],
+)
+def test_what_the_safety_argument_names_exists(label: str, files: str, definition: str) -> None:
+    page = (ROOT / "docs/internals/architecture.md").read_text(encoding="utf-8")
+    named = {name for line in page.splitlines() if line.startswith(f"- {label}") for name in re.findall(r"`(\w+)`", line)}
+    defined = {name for file in tracked(files) for name in re.findall(definition, (ROOT / file).read_text(encoding="utf-8"))}
+    assert named
+    assert named - defined == set()
+
+
 def test_the_generated_reference_is_current() -> None:
     subprocess.run([sys.executable, ROOT / "docs/site/reference"], check=True)

@@ -310,9 +310,9 @@ fn the_tables_have_every_module_and_no_cycle() {
 }
 
 #[test]
-fn the_architecture_page_has_the_same_tables() {
+fn the_crates_page_has_the_same_tables() {
     let page =
-        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/architecture.md")).unwrap();
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/crates.md")).unwrap();
     let tables = page.split("| holds | uses |").skip(1);
     let rows = tables.flat_map(|table| table.lines().skip(2).take_while(|line| line.starts_with('|')));
     let ends = |row: &str| {
