@@ -8,7 +8,7 @@ use holdfast_machines::Machine;
 use holdfast_machines::ids::RaftGroupId;
 
 pub use crate::test_cluster::listeners::{connect, connect_under};
-use crate::test_cluster::{Client, Cluster};
+use crate::test_cluster::{Client, Cluster, bind};
 
 pub fn exchange(cluster: &mut Cluster, client: &mut Client, bytes: &[u8]) -> Vec<u8> {
     bytes.chunks(1).for_each(|byte| client.send_bytes(cluster, byte.to_vec().into()));
@@ -25,6 +25,29 @@ fn a_receipt_needs_a_majority() {
     assert!(exchange(cluster, client, send).starts_with(b"RECEIPT"));
     (1..3).for_each(|at| cluster.kill(at));
     assert!(!exchange(cluster, client, send).starts_with(b"RECEIPT"));
+}
+
+#[test]
+fn a_virtual_topics_queue_is_ready_only_once_every_member_routes_to_it() {
+    let queue = "Consumer.A.VirtualTopic.t";
+    let cluster = &mut Cluster::ready(3);
+    cluster.reconfigure(|live| live.activemq_compatibility = true);
+    cluster.lead(RaftGroupId::META, 0);
+    cluster.client(0).declare(cluster, queue);
+    cluster.lead(RaftGroupId(1), 0);
+    let mut clients = [0, 1].map(|at| connect(cluster, at, Protocol::Stomp));
+    for client in &mut clients {
+        assert!(exchange(cluster, client, b"CONNECT\n\n\0").starts_with(b"CONNECTED"));
+    }
+    cluster.stand_still(2);
+    cluster.client(0).send(cluster, 1, bind(queue, "amq.topic", "VirtualTopic.t"));
+    for client in &mut clients {
+        client.send_bytes(cluster, format!("SUBSCRIBE\ndestination:/queue/{queue}\nid:s\nreceipt:r\n\n\0").into());
+        cluster.run(Duration::from_millis(500));
+        assert_eq!(cluster.take_bytes(client), b"");
+    }
+    cluster.run(Duration::from_secs(3));
+    assert!(clients.iter().all(|client| cluster.take_bytes(client).starts_with(b"RECEIPT")));
 }
 
 #[test]

@@ -146,6 +146,7 @@ impl Subscription {
         // In JMS, another topic or filter under the same name makes a new subscription.
         let is_replaced = !bound.is_empty() && !bound.contains(&self.topic);
         if is_replaced {
+            JmsCall::CheckBinding { queue: self.queue.clone(), binding: self.topic.clone() }.send(channel, session);
             delete_queue(channel, self.queue.clone(), true, session);
         }
         // A queue that ends with its last consumer may have gone since it was described.

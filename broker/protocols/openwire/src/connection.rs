@@ -130,6 +130,8 @@ impl OpenWire {
                 Ok(Progress::Overlaps)
             }
             Command::ConnectionControl(_) => Ok(Progress::Done),
+            // A client that fails over during a rollback replays the response that it made up for itself.
+            Command::Response(_) => Ok(Progress::Overlaps),
             Command::Shutdown(_) => Ok(Progress::Waits(Continuation::Close)),
             Command::Remove(remove) => Ok(Progress::Waits(Continuation::Remove(remove))),
             Command::Connection(info) if self.phase == Phase::LoggedIn => self.claim(&info, session),

@@ -118,6 +118,9 @@ impl OpenWire {
         if let Some(timeout_ms @ 1..) = option("MaxInactivityDuration").and_then(FieldValue::as_i64) {
             let timeout_us = timeout_ms.clamp(MIN_INACTIVITY_MS, INACTIVITY_MS).cast_unsigned() * 1000;
             session.set_heartbeats(timeout_us / 3, timeout_us + GRACE_US);
+        } else {
+            // Such a client sends no keep-alives.
+            session.set_login_deadline(self.client.connected_us + MAX_UNUSED_US);
         }
         let name = Some(session.config().cluster_name.clone());
         let broker = BrokerInfo { id: Some(BrokerId { value: name.clone() }), name, ..BrokerInfo::default() };

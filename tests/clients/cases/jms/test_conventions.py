@@ -88,6 +88,16 @@ class Conventions(guards.Guard):
         keys = [it["routing_key"] for it in self.tenant.get("exchanges", "amq.topic", "bindings", "source")]
         self.assertCountEqual(keys, ["#", "VirtualTopic.own"])
 
+    def test_a_rejected_change_of_a_durable_subscription_keeps_its_messages(self) -> None:
+        login, durable = self.tenant.user(), {"activemq.subscriptionName": "s"}
+        self.tenant.limit_topics(login.user, "^own$")
+        client = self.connect(login, "app")
+        client.do("subscribe", "/topic/own", "s", "client", headers=durable)
+        client.do("unsubscribe", "s")
+        self.client.do("send", "/topic/own", "m")
+        self.assertRaises(RefusedError, client.do, "subscribe", "/topic/foreign", "s", "client", headers=durable)
+        self.assertEqual(self.tenant.ready("jms-durable:app:s"), 1)
+
     def test_a_delay_reaches_each_part_of_a_composite(self) -> None:
         self.client.do("subscribe", "/queue/a,/topic/t", "s")
         start = time.monotonic()

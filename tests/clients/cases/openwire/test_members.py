@@ -99,6 +99,12 @@ class Members(Case):
         producer.send(QUEUE)
         self.assertEqual(self.cluster.ready(self.host, "q"), 1)
 
+    def test_a_replayed_response_is_ignored(self) -> None:
+        connection = self.connect()
+        connection.call(Code.RESPONSE, bytes(4), waits=False)
+        connection.send(QUEUE)
+        self.assertEqual(self.cluster.ready(self.host, "q"), 1)
+
     def test_connections_and_listeners_are_listed(self) -> None:
         self.connect()
         until("the connection", lambda: [it["protocol"] for it in self.cluster.api("GET", "vhosts", self.host, "connections")] == ["OpenWire"])

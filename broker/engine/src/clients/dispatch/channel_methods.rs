@@ -24,6 +24,7 @@ use crate::clients::topology::queue_declare_and_purge::{ask_to_declare, declared
 use crate::clients::topology::queue_deletion::delete_from_metadata;
 use crate::clients::topology::{exchanges_and_bindings, queue_declare_and_purge};
 use crate::cluster::Cluster;
+use crate::cluster::metadata::requests::command_without_effect;
 use crate::command_waiters::{Continuation, PendingDelete, Waiter};
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -199,14 +200,15 @@ impl Clients {
             return self.jms_client_ids.claim(from, claim, &mut self.connections, cluster, cx);
         }
         let gate = self.connections.gate(conn, cluster, cx)?;
-        let command = jms::permitted_command(&call, gate, cluster);
+        let command = jms::permitted_command(&call, gate, cluster)?;
+        let barrier = jms::must_wait_for_members(&call, gate, cluster).then(|| command_without_effect(&cluster.local));
         if let JmsCall::UseDefaultDlq(queue) = &call {
             match command {
                 Some(_) => self.connections.audit_default_dlq(from, queue, cx),
                 None => self.missing_dlq_warnings.check(queue.as_str(), gate, cx),
             }
         }
-        match command {
+        match command.or(barrier) {
             Some(command) => {
                 cluster.ask_metadata(command, Waiter::Call { conn, channel, continuation: Continuation::Done })
             }

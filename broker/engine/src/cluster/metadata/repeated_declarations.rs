@@ -67,9 +67,14 @@ pub(crate) fn ask_unless_repeated(command: MetaCommand, waiter: Waiter, cluster:
 fn local_reply(command: &MetaCommand, cluster: &Cluster, cx: &Cx) -> Option<MetaReply> {
     let meta = cluster.metadata()?;
     let repeated = meta.repeated_declaration(command)?;
-    let exists_since = repeated.exists_since.unwrap_or(cluster.replicas.hosts()?.applied(RaftGroupId::META));
-    planted_bug!(RedeclaredTooEarly => let exists_since = 0);
     let may_be_deleting = meta.last_seq(cluster.local.boot()) < cluster.metadata_requests.last_possible_deletion;
     let may_respond = cluster.takes_requests(cx) && !cluster.effect_barrier.is_closed(cx.now);
-    (may_respond && !may_be_deleting && exists_since <= cluster.freshness.visibility.index).then_some(repeated.reply)
+    (may_respond && !may_be_deleting && is_visible(repeated.exists_since, cluster)).then_some(repeated.reply)
+}
+
+/// Whether every member with a lease has an object that exists since this index, or since an unknown one.
+pub(crate) fn is_visible(exists_since: Option<u64>, cluster: &Cluster) -> bool {
+    planted_bug!(RedeclaredTooEarly => return true);
+    let applied = || cluster.replicas.hosts().map(|hosts| hosts.applied(RaftGroupId::META));
+    exists_since.or_else(applied).is_some_and(|index| index <= cluster.freshness.visibility.index)
 }

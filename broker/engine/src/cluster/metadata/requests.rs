@@ -29,6 +29,11 @@ pub(crate) struct MetadataRequests {
     pub(super) last_possible_deletion: u64,
 }
 
+/// The end of a session that never existed.
+pub(crate) fn command_without_effect(local: &LocalMember) -> MetaCommand {
+    MetaCommand::SessionEnded { session: SessionId { boot: local.boot(), conn: u64::MAX } }
+}
+
 impl MetadataRequests {
     pub(crate) fn led_by(&mut self, leader: MemberId, term: u64, freshness: &mut Freshness) {
         if self.sequence.led_by(leader, term) {
@@ -129,10 +134,8 @@ impl MetadataRequests {
     /// sender has given up. Returns false if the request was already sent.
     pub(crate) fn withdraw(&mut self, request: AdminRequestId, local: &LocalMember) -> bool {
         let is_it = |waiter: &Waiter| [Waiter::Admin(request), Waiter::AdminStep(request)].contains(waiter);
-        // Replace the command by one without effect: the end of a session that never existed.
-        let session = SessionId { boot: local.boot(), conn: u64::MAX };
         while let Some(seq) = self.sequence.find_waiting(is_it) {
-            if !self.sequence.give_up(seq, MetaCommand::SessionEnded { session }) {
+            if !self.sequence.give_up(seq, command_without_effect(local)) {
                 return false; // A part of the request was sent already, so the rest is carried out too.
             }
         }

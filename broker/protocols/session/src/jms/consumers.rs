@@ -96,6 +96,10 @@ impl Consumer {
         let bindings: Vec<_> = topics().map(|topic| topic_binding(topic.name.as_str(), arguments.clone())).collect();
         let queue = self.durable.clone().unwrap_or_default();
         if self.durable.is_some() {
+            // A change that is rejected must leave the old subscription its messages.
+            for binding in bindings.iter().cloned() {
+                JmsCall::CheckBinding { queue: queue.clone(), binding }.send(channel, session);
+            }
             JmsCall::DeleteIfChanged { queue: queue.clone(), bindings: bindings.clone() }.send(channel, session);
             ensure_queue(&queue, channel, session);
         } else {

@@ -16,6 +16,8 @@ const MAX_CLIENT_ID_BYTES: usize = 230;
 pub enum JmsCall {
     /// Binds the queue, unless it has a binding with this exchange and key.
     EnsureBound { queue: ShortStr, binding: ListedBinding },
+    /// Fails if this binding would be rejected.
+    CheckBinding { queue: ShortStr, binding: ListedBinding },
     /// Deletes an unused subscription that has bindings, but not all of these. In JMS, another topic or selector under
     /// the same name makes a new subscription.
     DeleteIfChanged { queue: ShortStr, bindings: Vec<ListedBinding> },

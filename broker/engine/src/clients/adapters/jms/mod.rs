@@ -19,7 +19,9 @@ use holdfast_session::{Call, Refusal};
 
 use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::clients::gate::ClientGate;
+use crate::clients::topology::exchanges_and_bindings;
 use crate::cluster::Cluster;
+use crate::cluster::metadata::repeated_declarations::is_visible;
 
 /// `what` is a plural.
 pub(in crate::clients) fn check_version(what: &str, meta: &MetaMachine) -> Result<(), Refusal> {
@@ -28,6 +30,11 @@ pub(in crate::clients) fn check_version(what: &str, meta: &MetaMachine) -> Resul
     }
     let text = format!("{what} can be used once all members run this release: finish the upgrade first");
     Err(Refusal::new(ReplyCode::PreconditionFailed, text))
+}
+
+fn bind(queue: &ShortStr, binding: &ListedBinding) -> Call {
+    let ListedBinding { source: exchange, key: routing_key, arguments } = binding.clone();
+    Call::BindQueue { queue: queue.clone(), exchange, routing_key, arguments }
 }
 
 /// The ordinary call that a conditional one becomes if its condition holds. That call then passes the gate.
@@ -41,9 +48,8 @@ pub(super) fn needed_change(call: &JmsCall, vhost: &str, meta: &MetaMachine) -> 
     };
     match call {
         JmsCall::EnsureBound { queue, binding } => {
-            let ListedBinding { source: exchange, key: routing_key, arguments } = binding.clone();
             let is_missing = !bindings_of(queue).any(|bound| has_route(bound, binding));
-            is_missing.then(|| Call::BindQueue { queue: queue.clone(), exchange, routing_key, arguments })
+            is_missing.then(|| bind(queue, binding))
         }
         JmsCall::DeleteIfChanged { queue, bindings } => {
             let exists = |wanted: &ListedBinding| {
@@ -54,7 +60,10 @@ pub(super) fn needed_change(call: &JmsCall, vhost: &str, meta: &MetaMachine) -> 
             let has_changed = bindings_of(queue).next().is_some() && !bindings.iter().all(exists);
             has_changed.then(|| Call::DeleteQueue { queue: queue.clone(), if_unused: true, if_empty: false })
         }
-        JmsCall::UseDefaultDlq(_) | JmsCall::EnsureScheduler | JmsCall::ClaimClientId(_) => None,
+        JmsCall::CheckBinding { .. }
+        | JmsCall::UseDefaultDlq(_)
+        | JmsCall::EnsureScheduler
+        | JmsCall::ClaimClientId(_) => None,
     }
 }
 
@@ -63,10 +72,28 @@ pub(in crate::clients) fn permitted_command(
     call: &JmsCall,
     gate: ClientGate<'_>,
     cluster: &Cluster,
-) -> Option<MetaCommand> {
-    match call {
+) -> Result<Option<MetaCommand>, Refusal> {
+    Ok(match call {
+        JmsCall::CheckBinding { queue, binding } => {
+            exchanges_and_bindings::admit(bind(queue, binding), gate)?;
+            None
+        }
         JmsCall::UseDefaultDlq(queue) => default_dlq::command(queue.as_str(), gate),
         JmsCall::EnsureScheduler => scheduler::declaration(gate, cluster),
         JmsCall::EnsureBound { .. } | JmsCall::DeleteIfChanged { .. } | JmsCall::ClaimClientId(_) => None,
-    }
+    })
+}
+
+/// Whether another member may still route without what this call has found here, because another client has only just
+/// created it.
+pub(in crate::clients) fn must_wait_for_members(call: &JmsCall, gate: ClientGate<'_>, cluster: &Cluster) -> bool {
+    let exists_since = match call {
+        JmsCall::UseDefaultDlq(queue) => gate.meta.queue_exists_since(gate.vhost(), queue.as_str()),
+        JmsCall::EnsureBound { queue, binding } => {
+            let destination = Destination::Queue { name: queue.to_string() };
+            gate.meta.binding_exists_since(gate.vhost(), &destination, binding.key.as_bytes())
+        }
+        _ => return false,
+    };
+    !is_visible(exists_since, cluster)
 }

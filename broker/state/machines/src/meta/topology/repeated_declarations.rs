@@ -34,6 +34,20 @@ pub(in crate::meta) struct CreationIndexes {
     by_bucket: BTreeMap<u64, u64>,
 }
 
+impl CreationIndexes {
+    fn of(&self, bucket: u64) -> Option<u64> {
+        Some(self.of_any?.max(self.by_bucket.get(&bucket).copied().unwrap_or_default()))
+    }
+}
+
+fn bucket_of_name(vhost: &str, name: &str) -> u64 {
+    (snapshot::digest(vhost.as_bytes()) ^ snapshot::digest(name.as_bytes())) % BUCKETS
+}
+
+fn bucket_of_binding(vhost: &str, destination: &Destination, key: &[u8]) -> u64 {
+    (snapshot::digest(vhost.as_bytes()) ^ snapshot::digest(&destination.to_bytes()) ^ snapshot::digest(key)) % BUCKETS
+}
+
 impl MetaCommand {
     /// Whether this declares a queue, an exchange or a binding.
     pub fn is_declaration(&self) -> bool {
@@ -41,16 +55,15 @@ impl MetaCommand {
     }
 
     fn declared_bucket(&self) -> Option<u64> {
-        let (vhost, object) = match self.uncharged() {
+        match self.uncharged() {
             Self::DeclareExchange { vhost, name, .. }
             | Self::DeclareQueue { vhost, name, .. }
-            | Self::DeclareQueueElsewhere { vhost, name, .. } => (vhost, snapshot::digest(name.as_bytes())),
+            | Self::DeclareQueueElsewhere { vhost, name, .. } => Some(bucket_of_name(vhost, name)),
             Self::Bind { vhost, binding, .. } => {
-                (vhost, snapshot::digest(&binding.destination.to_bytes()) ^ snapshot::digest(&binding.routing_key))
+                Some(bucket_of_binding(vhost, &binding.destination, &binding.routing_key))
             }
-            _ => return None,
-        };
-        Some((snapshot::digest(vhost.as_bytes()) ^ object) % BUCKETS)
+            _ => None,
+        }
     }
 
     /// True for the frequent commands that create no queue, exchange or binding. The list need not be complete.
@@ -76,8 +89,17 @@ impl MetaMachine {
     /// `None` if the command may change something or be rejected, or if its object may be about to delete itself.
     pub fn repeated_declaration(&self, command: &MetaCommand) -> Option<RepeatedDeclaration> {
         let reply = self.reply_if_unchanged(command)?;
-        let of_bucket = self.creations.by_bucket.get(&command.declared_bucket()?).copied().unwrap_or_default();
-        Some(RepeatedDeclaration { reply, exists_since: self.creations.of_any.map(|index| index.max(of_bucket)) })
+        Some(RepeatedDeclaration { reply, exists_since: self.creations.of(command.declared_bucket()?) })
+    }
+
+    /// As [`RepeatedDeclaration::exists_since`], for a queue with its present arguments.
+    pub fn queue_exists_since(&self, vhost: &str, name: &str) -> Option<u64> {
+        self.creations.of(bucket_of_name(vhost, name))
+    }
+
+    /// As [`RepeatedDeclaration::exists_since`], for the bindings with this destination and key.
+    pub fn binding_exists_since(&self, vhost: &str, destination: &Destination, key: &[u8]) -> Option<u64> {
+        self.creations.of(bucket_of_binding(vhost, destination, key))
     }
 
     /// Must be called before the command is applied.
