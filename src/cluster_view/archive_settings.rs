@@ -184,7 +184,7 @@ impl Archives {
         let has_begun = own.as_ref().is_some_and(|own| begun == Some(&location(&own.store)));
         let of_secrets = &observed.archive_problems.secrets;
         let frozen = !(problems.is_empty() && (has_begun || of_secrets.is_empty())) && !mqc.spec.hibernate;
-        blockers.extend(of_secrets.iter().cloned());
+        blockers.extend(of_secrets.iter().chain(&observed.archive_problems.of_demotion).cloned());
         blockers.extend(problems);
         if mqc.spec.standby.is_some() && is_bootstrapped && !was_standby && mqc.pending_demotion().is_none() {
             blockers.push(invalid("standby has no effect, since this cluster has data; nothing is deleted. Remove the field. A superseded primary becomes a standby with demote.fencingRecord".into()));

@@ -101,6 +101,10 @@ impl AppliedCache {
         self.compare(key("Secret", namespace, name), found.map(|secret| &secret.metadata));
     }
 
+    pub fn forget(&self, kind: &str, namespace: &str, name: &str) {
+        self.lock().remove(&key(kind, namespace, name));
+    }
+
     /// Drops the entries of owners with other UIDs than these. No watch reports that their Secrets are gone.
     pub(super) fn forget_all_but(&self, existing: &HashSet<String>) {
         self.lock().retain(|_, entry| existing.contains(&entry.owner));

@@ -46,6 +46,30 @@ pub struct ArchiveProblems {
     /// A member starts without these.
     pub secrets: Vec<Blocker>,
     pub claims: Vec<Blocker>,
+    /// Of the archive that a demotion would follow. No pod needs that yet, so repairs go on.
+    pub of_demotion: Vec<Blocker>,
+}
+
+impl ArchiveProblems {
+    pub fn block_demotion(&self) -> bool {
+        !self.secrets.is_empty() || !self.of_demotion.is_empty()
+    }
+
+    async fn add(
+        &mut self,
+        ctx: &Context,
+        mqc: &MessageQueueCluster,
+        field: &str,
+        archive: &MountedArchive,
+    ) -> Result<(), Error> {
+        if !missing_references::secrets_come_with_pods(&mqc.spec) {
+            for secret in archive.secrets() {
+                self.secrets.extend(secret_problem(ctx, mqc, field, archive, secret).await?);
+            }
+        }
+        self.claims.extend(claim_problem(ctx, mqc, field, archive).await?);
+        Ok(())
+    }
 }
 
 /// Says what is wrong with the Secrets and claims. Those of a source count only for a new cluster or a demotion.
@@ -58,15 +82,16 @@ pub(super) async fn problems(
     if mqc.spec.hibernate {
         return Ok(problems);
     }
-    let is_read = !observed.is_bootstrapped(&mqc.status_or_default()) || mqc.pending_demotion().is_some();
-    let source = source_archive(mqc, observed).filter(|_| is_read);
-    for (field, archive) in own_archive(mqc).into_iter().chain(source) {
-        if !missing_references::secrets_come_with_pods(&mqc.spec) {
-            for secret in archive.secrets() {
-                problems.secrets.extend(secret_problem(ctx, mqc, field, &archive, secret).await?);
-            }
-        }
-        problems.claims.extend(claim_problem(ctx, mqc, field, &archive).await?);
+    if let Some((field, archive)) = own_archive(mqc) {
+        problems.add(ctx, mqc, field, &archive).await?;
+    }
+    let Some((field, source)) = source_archive(mqc, observed) else { return Ok(problems) };
+    if !observed.is_bootstrapped(&mqc.status_or_default()) {
+        problems.add(ctx, mqc, field, &source).await?;
+    } else if mqc.pending_demotion().is_some() {
+        let mut found = ArchiveProblems::default();
+        found.add(ctx, mqc, field, &source).await?;
+        problems.of_demotion = [found.secrets, found.claims].concat();
     }
     Ok(problems)
 }

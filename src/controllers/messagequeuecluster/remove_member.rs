@@ -173,6 +173,8 @@ where
     let api = Api::<K>::namespaced(ctx.client.clone(), &names.namespace);
     let mut params = DeleteParams::background();
     params.preconditions = uid.map(|uid| Preconditions { uid: Some(uid), resource_version: None });
+    // A later member can get the same name, and a watch that restarts may miss the deletion.
+    ctx.applied.forget(&K::kind(&()), &names.namespace, name);
     match api.delete(name, &params).await {
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
         other => other.map(drop).doing(|| format!("cannot delete {} {name}", K::kind(&()))),

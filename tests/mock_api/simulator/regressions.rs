@@ -95,6 +95,24 @@ regressions! {
         DeletePod(1),
         Settle,
     ];
+    a_demotion_that_lacks_its_claim_holds_back_no_repair: [
+        REPAIRS,
+        Settle,
+        Edit("standby: {store: {url: 'file:///archive', claimName: absent}}, demote: {fencingRecord: 7-1800000000000}"),
+        DeleteNode(0),
+        Settle,
+    ];
+    a_claim_with_the_name_of_a_deleted_one_is_marked: [
+        Edit("storage: {deletionPolicy: Delete}"),
+        Settle,
+        Replace(2),
+        Run(4),
+        KillOperator(1),
+        StopNode(3),
+        Run(3),
+        BreakDisk(3),
+        Settle,
+    ];
     a_new_cluster_that_its_sidecars_cut_off_heals_with_a_revert: [SIDECAR];
     a_new_cluster_that_never_gets_a_quorum_is_stalled: [SIDECAR, INBOUND_ONLY];
     a_revert_reaches_a_member_that_its_sidecar_cuts_off: [Settle, SIDECAR];

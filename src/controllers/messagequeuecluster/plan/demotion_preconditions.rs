@@ -88,7 +88,7 @@ fn find_blocker(
         ),
         (spec.paused || spec.hibernate, "set paused and hibernate to false"),
         (
-            cluster.frozen || !observed.archive_problems.secrets.is_empty(),
+            cluster.frozen || observed.archive_problems.block_demotion(),
             "the standby could not start with this spec; the conditions say why",
         ),
         (
