@@ -29,6 +29,10 @@ regressions! {
     a_healthy_cluster_is_upgraded_scaled_and_repaired:
         [Settle, UPGRADE, Settle, Edit("members: 4"), Settle, DeleteNode(0), Settle];
 
+    // Invariant 1.
+    no_member_of_a_queues_quorum_restarts_while_the_metadata_has_none:
+        [REPAIRS, Settle, Replace(2), Run(4), UPGRADE, StopZone(3), Settle];
+
     // Invariant 2.
     an_infeasible_resize_does_not_become_a_restart:
         [Edit("members: 1"), Settle, Edit("resources: {requests: {memory: 32Gi}, limits: {memory: 32Gi}}"), Settle];
@@ -113,6 +117,7 @@ regressions! {
         BreakDisk(3),
         Settle,
     ];
+    a_new_cluster_whose_claims_cannot_be_marked_comes_to_rest: [Run(1), WebhookDown("persistentvolumeclaims"), Settle];
     a_new_cluster_that_its_sidecars_cut_off_heals_with_a_revert: [SIDECAR];
     a_new_cluster_that_never_gets_a_quorum_is_stalled: [SIDECAR, INBOUND_ONLY];
     a_revert_reaches_a_member_that_its_sidecar_cuts_off: [Settle, SIDECAR];

@@ -17,7 +17,7 @@ use crate::{CLUSTER, World, fake_admission::text};
 
 /// The seconds between two passes while something changes. A status is written at most every ten seconds.
 const BUSY: i64 = 11;
-/// The seconds between further passes. Together they exceed every timeout of the operator and of the model.
+/// The seconds between further passes. Together they exceed every default timeout of the operator and of the model.
 const IDLE: [i64; 3] = [25, 70, 620];
 const MAX_ROUNDS: usize = 120;
 
@@ -145,13 +145,19 @@ impl Simulation {
                 idle = 0;
             }
             let is_busy = change == Change::More || has_moved;
-            has_moved = self.tick(if is_busy { BUSY } else { IDLE.get(idle).copied().unwrap_or(BUSY) });
+            has_moved = self.tick(if is_busy { BUSY } else { self.idle_seconds(idle) });
             idle = if has_moved { 0 } else { idle + usize::from(!is_busy) };
             has_moved &= change != Change::More || self.shared.model().is_slow;
         }
         let (writes, mut model) = (self.shared.calls().writes.join(", "), self.shared.model());
         model.verdicts.violate(6, "it never comes to rest", writes);
         model.verdicts.outcome()
+    }
+
+    fn idle_seconds(&self, idle_passes: usize) -> i64 {
+        let deadline = self.shared.model().git.spec["rollout"]["canary"]["progressDeadlineSeconds"].as_i64();
+        let seconds = IDLE.get(idle_passes).copied().unwrap_or(BUSY);
+        deadline.filter(|_| idle_passes + 1 == IDLE.len()).map_or(seconds, |deadline| deadline.max(seconds))
     }
 
     fn trace(&self, line: impl FnOnce() -> String) {

@@ -5,6 +5,7 @@
 //! | object | needs |
 //! |---|---|
 //! | the other Secrets | the CA's Secret |
+//! | the Secret with a new cluster's id | the claims |
 //! | a member's ConfigMap and StatefulSet | each other, its claim, and all shared objects except Services and the budget |
 //! | a Job | the same shared objects |
 
@@ -62,7 +63,11 @@ pub async fn write(
         // Nobody must trust a CA that is not stored.
         let is_ca_unstored =
             written.failed_secrets.contains(&names.ca_secret()) && observed.secrets.usable_ca().is_none();
-        if kind == "Secret" && is_ca_unstored {
+        // Until a claim has the id of a new cluster, each pass chooses another.
+        let is_id_unstored = object.name == names.identity_secret()
+            && !written.failed_claims.is_empty()
+            && mqc.status.as_ref().is_none_or(|status| status.cluster_id.is_none());
+        if kind == "Secret" && (is_ca_unstored || is_id_unstored) {
             written.failed_secrets.insert(object.name.clone());
             continue;
         }

@@ -354,7 +354,14 @@ fn is_cut_off(names: &Names, members: &[u32], observed: &ObservedCluster, member
     };
     let responds = |number: u32| observed.members.get(&number).is_some_and(|it| it.health().is_some());
     let is_accounted_for = |number: &u32| *number == member || responds(*number) || observed.lost.contains_key(number);
-    is_out && (observed.quorum_member().is_some() || members.iter().all(is_accounted_for))
+    // Members that hear each other can be the quorum of a queue, even while the metadata has none.
+    let is_alone = || facts.health().is_none_or(|health| !has_live_peer(observed, health));
+    is_out && (observed.quorum_member().is_some() || (members.iter().all(is_accounted_for) && is_alone()))
+}
+
+fn has_live_peer(observed: &ObservedCluster, member: &Health) -> bool {
+    let hears = |one: &Health, other: &Health| one.members.iter().any(|known| known.name == other.name && known.live);
+    observed.health().any(|(_, peer)| peer.name != member.name && hears(peer, member) && hears(member, peer))
 }
 
 /// As [`others_unfit`], for a member that does not serve. Its restart may be what the others wait for.
