@@ -114,15 +114,29 @@ fn a_consumer_with_a_large_prefetch_gets_most_of_a_flood() {
 
 #[test]
 fn a_slow_consumer_does_not_slow_a_publisher() {
-    for (time_per_message, gives_way) in [(Duration::from_millis(10), false), (Duration::ZERO, true)] {
+    // The second one might be fast, so it gets a trial first.
+    for (ms_per_message, judged_after_s, gives_way) in [(150, 0, false), (10, 3, false), (0, 3, true)] {
+        let time_per_message = Duration::from_millis(ms_per_message);
         let mut flood = Flood::new(0, 20).with_worker(2, time_per_message);
-        flood.run(SECOND * 3 / 2);
+        flood.run(SECOND * judged_after_s);
         let has_small_window = (0..20).any(|_| {
             flood.run(SECOND / 10);
             flood.cluster.member(0).counters().published - flood.stored() < 150 && !flood.cluster.paused.is_empty()
         });
         assert_eq!(has_small_window, gives_way, "{time_per_message:?}");
     }
+}
+
+#[test]
+fn a_consumer_that_only_the_flood_makes_late_gets_its_pace_back() {
+    let mut flood = Flood::new(0, 20).with_worker(10, Duration::ZERO);
+    let tenths = (0..40).map(|_| {
+        let is_flooded = flood.sent == 0 || flood.cluster.member(0).counters().published - flood.stored() > 500;
+        flood.worker.as_mut().unwrap().time_per_message = Duration::from_millis(if is_flooded { 3 } else { 0 });
+        flood.run(SECOND / 10).consumed
+    });
+    let tenths: Vec<u64> = tenths.collect();
+    assert!(tenths[30..].iter().sum::<u64>() > 500, "{tenths:?}");
 }
 
 #[test]

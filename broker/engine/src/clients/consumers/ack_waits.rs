@@ -21,14 +21,34 @@ const SAMPLES: u32 = 10;
 const MIN_WAITS: u32 = 3;
 /// A consumer that takes longer for a message, without its waits, is slow. No publisher gives way to it.
 const FAST: Duration = Duration::from_millis(1);
+/// A flood can add this much to the time that a consumer seems to take, since its frames wait in busy threads.
+const FLOOD_DELAY: Duration = Duration::from_millis(100);
+/// Consumers that only the flood may have made late count as fast once in this time. The next verdicts are then exact.
+const TRIAL_EVERY: Duration = Duration::from_secs(30);
 /// A tick looks at no group with more consumers here, and at no more commands of a group.
 const MAX_CONSUMERS: usize = 256;
 const MAX_SCANNED: usize = 65_536;
 
-/// The groups whose consumers have waited at a recent tick.
-pub(super) type AckWaits = BTreeMap<RaftGroupId, Observation>;
+#[derive(Default)]
+pub(super) struct AckWaits {
+    /// The groups whose consumers have waited at a recent tick.
+    observations: BTreeMap<RaftGroupId, Observation>,
+    /// The beginnings of recent trials that have not shown fast consumers.
+    trials: BTreeMap<RaftGroupId, Instant>,
+}
 
-pub(super) struct Observation {
+impl AckWaits {
+    fn must_give_way(&mut self, group: RaftGroupId, seen: &Observation, totals: &Totals, now: Instant) -> bool {
+        if seen.shows_fast_consumers_waiting(totals, now) {
+            self.trials.remove(&group);
+            return true;
+        }
+        let may_be_fast = 2 * seen.waits >= seen.samples && 2 * totals.slow_consumers < totals.consumers;
+        may_be_fast && *self.trials.entry(group).or_insert(now) == now
+    }
+}
+
+struct Observation {
     since: Instant,
     delivered_before: u64,
     samples: u32,
@@ -40,7 +60,16 @@ pub(super) struct Observation {
 #[derive(Debug, Default)]
 pub(super) struct SettleTimer {
     timed: Option<(u64, Instant)>,
-    was_prompt: bool,
+    pace: Pace,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Pace {
+    Prompt,
+    /// Late by no more than [`FLOOD_DELAY`].
+    Unclear,
+    #[default]
+    Slow,
 }
 
 impl Consumer {
@@ -53,8 +82,11 @@ impl Consumer {
 
     pub(super) fn time_settlement(&mut self, last: u64, now: Instant) {
         if let Some((_, since)) = self.settle_timer.timed.take_if(|(number, _)| *number <= last) {
-            self.settle_timer.was_prompt =
-                self.prefetch.is_some_and(|prefetch| now.since(since) <= FAST * u32::from(prefetch.get()));
+            self.settle_timer.pace = match self.prefetch.map(|prefetch| FAST * u32::from(prefetch.get())) {
+                Some(limit) if now.since(since) <= limit => Pace::Prompt,
+                Some(limit) if now.since(since) <= limit + FLOOD_DELAY => Pace::Unclear,
+                _ => Pace::Slow,
+            };
         }
     }
 }
@@ -64,6 +96,7 @@ impl Consumer {
 struct Totals {
     consumers: u32,
     prompt_consumers: u32,
+    slow_consumers: u32,
     prefetch: u64,
     delivered: u64,
 }
@@ -91,13 +124,15 @@ impl Consumers {
                 && acks >= totals.prefetch.div_ceil(2)
             {
                 let new = Observation { since: cx.now, delivered_before: totals.delivered, samples: 0, waits: 0 };
-                self.ack_waits.entry(group).or_insert(new).waits += 1;
+                self.ack_waits.observations.entry(group).or_insert(new).waits += 1;
             }
         }
-        self.ack_waits.values_mut().for_each(|observation| observation.samples += 1);
-        for (group, observation) in self.ack_waits.extract_if(.., |_, it| it.samples >= SAMPLES).collect::<Vec<_>>() {
+        let AckWaits { observations, trials } = &mut self.ack_waits;
+        trials.retain(|_, began| cx.now.since(*began) < TRIAL_EVERY);
+        observations.values_mut().for_each(|observation| observation.samples += 1);
+        for (group, observation) in observations.extract_if(.., |_, it| it.samples >= SAMPLES).collect::<Vec<_>>() {
             if let Some(totals) = self.totals(group, connections)
-                && observation.shows_fast_consumers_waiting(&totals, cx.now)
+                && self.ack_waits.must_give_way(group, &observation, &totals, cx.now)
             {
                 commands.congestion.acks_wait(group, cluster.me(), totals.prefetch, cx.now);
                 tell_peers(group, totals.prefetch, cluster, cx);
@@ -112,7 +147,8 @@ impl Consumers {
             let (conn, channel) = place_of(id);
             let consumer = connections.connected.get(&conn)?.channels.get(&channel)?.consumers.get(&id.number)?;
             totals.consumers += 1;
-            totals.prompt_consumers += u32::from(consumer.settle_timer.was_prompt);
+            totals.prompt_consumers += u32::from(consumer.settle_timer.pace == Pace::Prompt);
+            totals.slow_consumers += u32::from(consumer.settle_timer.pace == Pace::Slow);
             totals.prefetch += u64::from(consumer.prefetch?.get());
             totals.delivered += consumer.last;
         }
