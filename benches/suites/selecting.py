@@ -2,6 +2,8 @@
 
 import contextlib
 import functools
+import shutil
+import tempfile
 import time
 from pathlib import Path
 
@@ -21,9 +23,17 @@ def turn(cluster: Members, given: Given, **flags: int) -> Sample:
 
 def unused(given: Given, folder: Path) -> None:
     """a queue without selectors against that of BESIDE, a build that lacks them: three members, 1 KiB"""
-    with contextlib.ExitStack() as ending:
-        clusters = {name: ending.enter_context(new_cluster(it, folder / name, 3)) for name, it in (("ours", given.broker), ("other", given.other))}
-        ours, other = in_turns(given, {name: functools.partial(turn, cluster, given) for name, cluster in clusters.items()})
+    programs = {"ours": given.broker, "other": given.other}
+    ours: list[Sample] = []
+    other: list[Sample] = []
+    # So that neither build gains from starting first, or from where its pages happen to lie in memory.
+    for start in range(given.starts):
+        with tempfile.TemporaryDirectory(dir=folder) as own, contextlib.ExitStack() as ending:
+            copies = {name: shutil.copy(programs[name], f"{own}/{name}-broker") for name in sorted(programs, reverse=start % 2 == 1)}
+            clusters = {name: ending.enter_context(new_cluster(copy, Path(own, name), 3)) for name, copy in copies.items()}
+            more_ours, more_other = in_turns(given, {name: functools.partial(turn, clusters[name], given) for name in programs})
+        ours += more_ours
+        other += more_other
     report("CPU against the other build", ratios([it.cpu_us for it in ours], [it.cpu_us for it in other]), "times")
     report("throughput against the other build", ratios([it.rate for it in ours], [it.rate for it in other]), "times", at_least=0.98)
 
@@ -65,6 +75,7 @@ def check(given: Given) -> None:
 
 OPTIONS = [
     Option("rounds", 7, "turns of each queue"),
+    Option("starts", 2, "of both clusters in `unused`, each with all rounds"),
     Option("messages", 100_000, "in a turn"),
     Option("backlog", 1_000_000, "messages before the match in `search`"),
     Option("other", None, "a second holdfast-broker, which takes turns with the first; also BESIDE", servers.executable),

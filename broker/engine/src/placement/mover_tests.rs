@@ -120,7 +120,7 @@ fn waits(words: &str, step: &Step) -> bool {
 fn a_membership_change_is_recorded_only_when_it_is_durable() {
     let has_updates = Case { voters: "1", wanted: "1", leader: 1, has_updates: true, ..Case::default() };
     assert_eq!(step_of(&has_updates), Step::Record);
-    assert!(waits("disks", &step_of(&Case { volatile: true, ..has_updates })));
+    assert!(waits("too few replicas", &step_of(&Case { volatile: true, ..has_updates })));
 }
 
 #[test]
