@@ -116,7 +116,7 @@ fn comments_wrapping_and_encodings_give_the_same_key() {
             assert_eq!(read_keys(&file, None), clean, "{value}");
         }
     }
-    for (text, cause) in [(format!("k1: {}", &base64[4..]), "gives 29 bytes"), (format!("{hex}: k1"), "name first")] {
+    for (text, cause) in [(format!("k1: {}", &base64[4..]), "to 29 bytes"), (format!("{hex}: k1"), "name first")] {
         std::fs::write(&file, text).unwrap();
         let said = read_keys(&file, None).unwrap_err().to_string();
         assert!(said.contains(cause) && !said.contains("openssl") && !said.contains(&hex), "{said}");

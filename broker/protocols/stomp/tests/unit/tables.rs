@@ -225,7 +225,7 @@ fn a_missing_queue_closes_the_connection() {
 fn a_repeated_schedule_is_rejected_and_not_published() {
     let mut engine = subscribed("1.2", "client");
     let send = frame("SEND destination:q AMQ_SCHEDULED_REPEAT:5");
-    engine.play([(send, "declare 'q' durable; lost", "ERROR not_implemented")]);
+    engine.play([(send, "lost", "ERROR not_implemented")]);
     assert!(String::from_utf8_lossy(&engine.output).contains("repeated messages") && engine.connection.is_closed());
 }
 
