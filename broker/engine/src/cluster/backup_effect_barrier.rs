@@ -264,6 +264,13 @@ fn has_lease(group: RaftGroupId, replicas: &Replicas, terms: &[ReplicaTerm], cx:
     !is_idle && replicas.hosts().is_some_and(|hosts| hosts.may_emit(group, cx.now))
 }
 
+/// A new group's leader creates the queue after its first entry. A backup in between would lack a declared queue.
+fn awaits_its_queue(group: RaftGroupId, replicas: &Replicas) -> bool {
+    let machine = replicas.hosts().and_then(|hosts| hosts.machine(group)?.queue());
+    machine.is_some_and(|machine| machine.queues().next().is_none())
+        && replicas.metadata().and_then(|meta| meta.group(group)).is_some_and(|info| !info.queues.is_empty())
+}
+
 /// The present place in the log of each group led here, and whether the leadership is proven.
 pub(crate) fn places_now(
     replicas: &Replicas,
@@ -279,7 +286,10 @@ pub(crate) fn places_now(
         let place = RaftGroupCut { group: *group, incarnation, term: *term, index: host.commit(*group) };
         // The barrier also needs the list of groups at group 0's place. This member has that list only if it has
         // applied group 0 up to the commit index.
-        let is_whole = *group != RaftGroupId::META || host.applied(*group) == place.index;
+        let is_whole = match *group == RaftGroupId::META {
+            true => host.applied(*group) == place.index,
+            false => !awaits_its_queue(*group, replicas),
+        };
         Some(LedRaftGroupPlace { place, proven: is_whole && has_lease(*group, replicas, terms, cx) })
     });
     led.collect()

@@ -1,6 +1,7 @@
 //! A backup's barrier while clients publish, and when members die or lose contact during it.
 
-use crate::test_cluster::Cluster;
+use crate::test_cluster::timing::Timing;
+use crate::test_cluster::{Cluster, declare};
 use holdfast_engine::admin::{AdminAction, AdminError, AdminErrorKind, AdminReply};
 use holdfast_engine::backup::{BarrierReport, BarrierRequest, HoldCommand};
 use holdfast_engine::{AdminRequestId, Input};
@@ -54,6 +55,23 @@ fn a_barrier_covers_all_confirmed_messages() {
     assert!(report.places[1].index >= confirmed, "{report:?}");
     client.publish(&mut cluster, "q", "2");
     client.wait_confirmed(&mut cluster, 2);
+}
+
+#[test]
+fn a_barrier_right_after_a_declaration_covers_the_queue() {
+    let mut cluster = Cluster::ready(3);
+    let mut client = cluster.client(0);
+    cluster.timing = Some(Timing::new(Duration::ZERO, 1));
+    client.send(&mut cluster, 1, declare("q", true, false));
+    let is_led = |cluster: &Cluster| cluster.member(0).host().is_some_and(|host| host.is_leading(QUEUE));
+    while !is_led(&cluster) {
+        cluster.run(Duration::from_millis(1));
+    }
+    let host = cluster.member(0).host().expect("started");
+    let (before, machine) = (host.commit(QUEUE), host.machine(QUEUE).and_then(|it| it.queue()).expect("a replica"));
+    assert_eq!(machine.queues().count(), 0, "the group has yet to create the queue");
+    let report = ask(&mut cluster, 0, "b1", false).expect("all are here");
+    assert!(report.places[1].index > before, "{report:?}");
 }
 
 #[test]
