@@ -164,3 +164,26 @@ fn a_held_publisher_that_disconnects_loses_nothing() {
     flood.run(SECOND / 2);
     assert_eq!(flood.stored(), flood.sent);
 }
+
+#[test]
+fn a_publisher_that_leaves_an_overloaded_queue_keeps_to_its_window_until_all_is_stored() {
+    let mut flood = Flood::new(0, 2);
+    flood.is_on = false;
+    let send = |flood: &mut Flood, reads: usize| {
+        flood.publisher.send_bytes(&mut flood.cluster, flood.read.repeat(reads).into());
+        flood.sent += reads as u64 * MESSAGES_PER_READ;
+    };
+    for _ in 0..100 {
+        send(&mut flood, 4);
+        flood.run(SECOND / 50);
+    }
+    send(&mut flood, 1_000);
+    flood.publisher.drop_connection(&mut flood.cluster);
+    for second in 1..=25 {
+        flood.run(SECOND);
+        let backlog = flood.cluster.member(0).counters().published - flood.stored();
+        assert!(backlog < 2_000, "{backlog} after {second} s");
+        assert!(second > 10 || flood.stored() < flood.sent, "it outlasts the limit for sessions that are stuck");
+    }
+    assert_eq!(flood.stored(), flood.sent);
+}

@@ -161,6 +161,6 @@ impl Commands {
 impl Client {
     /// A session that is ending is not held, because its requests would be dropped with it.
     pub(in crate::clients) fn is_held_by_window(&self) -> bool {
-        self.has_filled_window && self.session.is_open() && !self.session.has_hung_up()
+        self.has_filled_window && self.session.is_open() && !self.skips_windows
     }
 }

@@ -123,6 +123,8 @@ pub(crate) struct Client {
     pub(crate) fan_out: FanOut,
     /// See [`Client::is_held_by_window`].
     pub(in crate::clients) has_filled_window: bool,
+    /// Its socket is closed, and it must finish at once.
+    pub(in crate::clients) skips_windows: bool,
     pub(crate) paused: bool,
 
     /// Where the client has published during an alarm, if it must wait for that.
@@ -382,6 +384,7 @@ impl Connections {
             unfinished: 0,
             fan_out: FanOut::Narrow,
             has_filled_window: false,
+            skips_windows: false,
             paused: false,
 
             blocked: None,

@@ -64,6 +64,13 @@ impl Clients {
         else {
             return self.client_closed(conn, cluster, cx);
         };
+        // Publishers that leave together would swamp an overloaded member with all that their sockets held. They keep
+        // to their windows, unless other clients wait for what they hold, or half of the budget is used.
+        let budget = cx.config.budgets.assembling_bytes as u64 / 2;
+        let input_bytes = (SESSION_BYTES + client.session.undecoded_bytes()) as u64;
+        client.skips_windows = client.takes_messages()
+            || client.has_exclusive_queues
+            || !self.hang_ups.accounts.admits(client.endpoint.owner(), input_bytes, budget / 2);
         client.session.hang_up();
         // Usually nothing has to wait, and this ends the session.
         self.pump(conn, cluster, cx);
@@ -81,7 +88,7 @@ impl Clients {
             + client.wait_queue.bytes();
         self.hang_ups.forget(conn);
         let (owner, bytes) = (client.endpoint.owner(), bytes as u64);
-        if !self.hang_ups.accounts.admits(owner, 1, cx.config.budgets.assembling_bytes as u64 / 2) {
+        if !self.hang_ups.accounts.admits(owner, 1, budget) {
             return self.drop_writes(conn, "too many such clients wait already", cluster, cx);
         }
         self.hang_ups.accounts.charge(owner, bytes);
@@ -90,6 +97,12 @@ impl Clients {
     }
 
     pub(crate) fn tick_hang_ups(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        for (conn, hang_up) in &mut self.hang_ups.sessions {
+            // A window holds only while its queue accepts messages.
+            if self.connections.connected.get(conn).is_some_and(Client::is_held_by_window) {
+                hang_up.deadline = cx.now + FINISH_WITHIN;
+            }
+        }
         let is_only_slow = |client: &Client| {
             client.wait_queue.is_throttled() && !client.takes_messages() && !client.has_exclusive_queues
         };
