@@ -1,7 +1,7 @@
 //! One member has applied less of the metadata than the others, because messages do not reach it or its disk has
 //! stopped.
 
-use crate::test_cluster::{Client, Cluster, declare};
+use crate::test_cluster::{Client, Cluster, bind, declare};
 use holdfast_amqp_codec::Method;
 use holdfast_machines::ids::RaftGroupId;
 use holdfast_machines::time::Duration;
@@ -43,6 +43,42 @@ fn a_publish_waits_until_the_member_of_a_transient_queue_knows_it() {
     assert!(waited < Duration::from_millis(1_000), "{waited:?} after the holder could know the queue");
     assert!(matches!(declarer.method(&mut cluster).1, Method::QueueDeclareOk { .. }));
     assert_eq!(declarer.get(&mut cluster, "fast").map(|message| message.body).as_deref(), Some("kept"));
+}
+
+#[test]
+fn a_new_binding_waits_only_until_a_slow_member_runs_again() {
+    let mut cluster = Cluster::ready(3);
+    let (leader, slow, _) = members(&cluster);
+    let mut client = cluster.client(leader);
+    client.declare(&mut cluster, "orders");
+    // This outlasts two leases, so the slow member must also renew its own.
+    for number in 0..35 {
+        cluster.stand_still(slow);
+        client.send(&mut cluster, 1, bind("orders", "amq.direct", &format!("key {number}")));
+        assert_eq!(client.method_within(&mut cluster, Duration::from_millis(180)), None, "binding {number}");
+        cluster.go_on(slow);
+        let response = client.method_within(&mut cluster, Duration::from_millis(20));
+        assert_eq!(response, Some(Method::QueueBindOk {}), "binding {number}");
+    }
+}
+
+#[test]
+fn a_stopped_member_delays_new_declarations_only_once() {
+    let mut cluster = Cluster::ready(3);
+    let (leader, stopped, _) = members(&cluster);
+    let mut client = cluster.client(leader);
+    cluster.run(Duration::from_secs(4));
+    cluster.stand_still(stopped);
+    // Meanwhile, the member is declared dead.
+    for number in 0..12 {
+        let (began, queue) = (cluster.now, format!("queue {number}"));
+        client.declare(&mut cluster, &queue);
+        assert_eq!(client.call(&mut cluster, 1, bind(&queue, "amq.direct", "key")), Method::QueueBindOk {});
+        let took_ms = cluster.now.since(began).as_millis();
+        let expected_ms = if number == 0 { 2_500..3_300 } else { 0..200 };
+        assert!(expected_ms.contains(&took_ms), "{queue} took {took_ms} ms");
+        cluster.run(Duration::from_secs(1));
+    }
 }
 
 /// Stops the disk of member `slow` for ten seconds. Meanwhile, queues are declared elsewhere, and each publish through
