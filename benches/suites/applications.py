@@ -2,12 +2,15 @@
 
 import contextlib
 import os
+import random
 import statistics
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+
+from pika import spec
 
 import clusters
 import disk_limits
@@ -33,6 +36,8 @@ WARM_UP_S = 2
 IN_OFFICE_S = 5
 # So long that all else is a small part of it.
 COUNTED_ROUND_TRIP_S, COUNTED_DECLARES = 0.05, 20
+# The pause is longer than a slow member runs. Without it, most declarations would fall into that time.
+NEW_DECLARATIONS, NEW_PAUSE_S = 15, (0.02, 0.22)
 SCATTERED_RATE, SCATTERED_QUEUES = 2000, 200
 HOLDFAST, QUORUM, CLASSIC = "Holdfast", "RabbitMQ quorum", "RabbitMQ classic"
 
@@ -97,6 +102,39 @@ def declare(bench: Bench) -> None:
     report("beside a slow member, compared with none", ratios(ours[slow], ours[healthy]), "times", at_least=0.8)
     for name, theirs in found.items():
         report(f"{healthy}, compared with {name}", ratios(ours[healthy], theirs[healthy]), "times", at_least=1 if name == QUORUM else None)
+
+
+def new(bench: Bench) -> None:
+    """the time to declare a new queue or binding at a random moment; also while the third member runs for 20 ms of each 200"""
+
+    def milliseconds(channel: Channel, method: object, response: type) -> float:
+        time.sleep(random.uniform(*NEW_PAUSE_S))
+        began = time.monotonic()
+        channel.send(method).expect(response)
+        return 1000 * (time.monotonic() - began)
+
+    def latencies(broker: Broker, condition: str, fault: contextlib.AbstractContextManager[None]) -> dict[str, float]:
+        names, arguments = [f"new-{next(clusters.NUMBERS)}" for _ in range(NEW_DECLARATIONS)], {"x-queue-type": broker.kind}
+        with Channel(broker.cluster.address) as channel:
+            with fault:
+                queues = [milliseconds(channel, spec.Queue.Declare(queue=name, durable=True, arguments=arguments), spec.Queue.DeclareOk) for name in names]
+                bindings = [milliseconds(channel, spec.Queue.Bind(queue=name, exchange="amq.direct", routing_key=name), spec.Queue.BindOk) for name in names]
+            for name in names:
+                # A message without a route is returned, which fails the part.
+                channel.publish(message(name, 16, exchange="amq.direct"))
+                channel.send(spec.Queue.Delete(queue=name)).expect(spec.Queue.DeleteOk)
+        found = {}
+        for what, samples in ("queue", queues), ("binding", bindings):
+            found[f"new {what} {condition}, median"] = statistics.median(samples)
+            found[f"new {what} {condition}, longest"] = max(samples)
+        return found
+
+    def measure(broker: Broker) -> dict[str, float]:
+        time.sleep(WARM_UP_S)
+        healthy = latencies(broker, "without a slow member", contextlib.nullcontext())
+        return healthy | latencies(broker, "with a slow member", starved(broker.cluster.pids[-1]))
+
+    bench.in_turns(measure, "ms")
 
 
 def trips(bench: Bench) -> None:
@@ -212,7 +250,7 @@ def confirms(bench: Bench) -> None:
     bench.in_turns(latencies, "ms")
 
 
-PARTS = {part.__name__: part for part in (declare, trips, flood, written, large, confirms)}
+PARTS = {part.__name__: part for part in (declare, new, trips, flood, written, large, confirms)}
 
 
 @contextlib.contextmanager
