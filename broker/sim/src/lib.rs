@@ -29,6 +29,7 @@
 //! | `full_members` | volumes that are 80 % live: each replica catches up, each alarm ends, and health is true |
 //! | `overload` | members whose work takes time, and a fleet of devices: the cluster recovers once the load falls |
 //! | `slow_members` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
+//! | `handovers` | frequent leader transfers, then a lagging member: searches go on, and repeated bindings wait |
 //! | `quotas` | workers without confirms under changing quotas: no job is gone without its results |
 //! | `jms_prefetch_release` | a consumer that releases its prefetch after each message, under a delivery limit |
 //! | `mqtt_qos2_after_restore` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
@@ -56,6 +57,7 @@ mod fail_on_broker_assertion;
 pub mod fault_injection;
 pub mod faults;
 mod full_members;
+mod handovers;
 pub mod invariants;
 mod jms_prefetch_release;
 pub mod kafka;

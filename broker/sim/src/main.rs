@@ -42,6 +42,8 @@ enum ProfileName {
     Slow,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
+    /// Queues change their leaders often, and then one member lags. No client loses its connection.
+    Handovers,
     /// Backups under load and faults. The clients' ledger judges the copies.
     Backups,
     /// An archive in a store that fails, with standbys. The clients' ledger judges every point.
@@ -159,6 +161,7 @@ impl Arguments {
             (None, Some(ProfileName::Slow)) => Profile::Slow,
             (None, Some(ProfileName::Storm)) => Profile::Storm,
             (None, Some(ProfileName::Clients)) => Profile::Clients,
+            (None, Some(ProfileName::Handovers)) => Profile::Handovers,
             (None, Some(ProfileName::Archive)) => Profile::Archive,
             (None, Some(ProfileName::Shovels)) => Profile::Shovels,
             (None, Some(ProfileName::Kafka)) => Profile::Kafka,
@@ -210,6 +213,7 @@ impl Arguments {
             | ProfileName::Slow
             | ProfileName::Storm
             | ProfileName::Clients
+            | ProfileName::Handovers
             | ProfileName::Archive
             | ProfileName::Streams
             | ProfileName::Kafka

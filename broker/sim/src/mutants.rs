@@ -456,7 +456,6 @@ impl Mutation {
             Self::EffectsWithoutLease => Profile::Fault(8),
             Self::LeaseOverstayed
             | Self::AnsweredTooEarly
-            | Self::RedeclaredTooEarly
             | Self::RedeclareNotRenewing
             | Self::RedeclareOvertakesPublishes
             | Self::CreditForgotten
@@ -477,7 +476,6 @@ impl Mutation {
             | Self::PriorityNotRescanned
             | Self::FreedGroupNotRescanned
             | Self::JmsGroupSplit
-            | Self::SearchNotTakenOver
             | Self::RetriedAtOnce
             | Self::DuplicateStored
             | Self::DelayIgnored
@@ -499,6 +497,7 @@ impl Mutation {
             | Self::DroppedStillKnown
             | Self::DuplicateRefused
             | Self::ReturnNeedsConfirms => Profile::Clients,
+            Self::RedeclaredTooEarly | Self::SearchNotTakenOver => Profile::Handovers,
             Self::NoTurnsTaken | Self::HeartbeatsNotRationed => Profile::Overload,
             _ => Profile::Small,
         }

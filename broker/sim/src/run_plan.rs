@@ -37,6 +37,8 @@ pub enum Profile {
     Slow,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
+    /// Queues change their leaders often, and then one member lags. No client loses its connection.
+    Handovers,
     /// The cluster writes an archive, which standbys follow.
     Archive,
     /// Two clusters, which shovels and federation join.
@@ -162,6 +164,7 @@ impl Profile {
             Self::Slow => crate::slow_members::plan(&mut rng),
             Self::Storm => storm(&mut rng),
             Self::Clients => clients(&mut rng, seed),
+            Self::Handovers => crate::handovers::plan(seed),
             Self::Archive => archive::plan(seed, &mut rng),
             Self::Shovels => crate::shovels::plan(seed, &mut rng),
             Self::Transactions => crate::kafka::plan_with_transactions(seed, &mut rng),
@@ -192,6 +195,7 @@ impl Profile {
             Self::Slow => "--profile slow".to_owned(),
             Self::Storm => "--profile storm".to_owned(),
             Self::Clients => "--profile clients".to_owned(),
+            Self::Handovers => "--profile handovers".to_owned(),
             Self::Archive => "--profile archive".to_owned(),
             Self::Shovels => "--profile shovels".to_owned(),
             Self::Kafka => "--profile kafka".to_owned(),

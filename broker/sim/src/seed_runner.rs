@@ -137,6 +137,7 @@ impl Campaign {
             Profile::Overload => "sim PROFILE=overload",
             Profile::Slow => "sim PROFILE=slow",
             Profile::Clients => "sim-clients",
+            Profile::Handovers => "sim PROFILE=handovers",
             Profile::Archive => "sim-archive",
             Profile::Shovels => "sim-shovels",
             Profile::Kafka => "sim PROFILE=kafka",

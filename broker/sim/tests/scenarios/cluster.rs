@@ -95,6 +95,11 @@ fn direct_replies_are_confirmed_without_a_lease() {
     passes(Profile::Clients, 584);
 }
 
+#[test]
+fn selectors_and_repeated_bindings_hold_through_handovers_and_lag() {
+    passes(Profile::Handovers, 1);
+}
+
 /// Faults of all kinds, and a restore.
 #[test]
 fn kafka_transactions_are_visible_whole_or_not_at_all() {
