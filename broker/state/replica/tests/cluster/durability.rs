@@ -153,9 +153,15 @@ fn confirmed_messages_survive_a_power_loss_of_all_members() {
         let mut cluster = Cluster::settled(seed);
         cluster.disk_us = (1_000, 5_000);
         cluster.put(1, 0..50);
-        cluster.run_ms(3);
+        // Small steps, so that the power can fail before the slowest disk has what was confirmed.
+        let has_confirmed = (0..1_000).any(|_| {
+            cluster.run_us(100);
+            cluster.confirmed() > 0
+        });
+        assert!(has_confirmed, "seed {seed}: nothing was confirmed");
         cluster.put(1, 50..60);
         cluster.run_ms(seed % 5);
+        let confirmed: Vec<u64> = (0..cluster.confirmed() as u64).collect();
         for id in 1..=3 {
             cluster.crash(id);
         }
@@ -166,6 +172,8 @@ fn confirmed_messages_survive_a_power_loss_of_all_members() {
         cluster.run_until(3_000, |cluster| cluster.leading().is_some());
         cluster.run_ms(500);
         cluster.assert_converged();
+        let kept = cluster.ledger(1).numbers();
+        assert!(kept.starts_with(&confirmed), "seed {seed}: confirmed {confirmed:?}, kept {kept:?}");
     }
 }
 
