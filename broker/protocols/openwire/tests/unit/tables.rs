@@ -9,9 +9,11 @@ use std::io::Read;
 use bytes::Bytes;
 use engine::Act::{self, *};
 use engine::{Engine, MAX_MESSAGE_BYTES};
+use holdfast_amqp_codec::FieldValue;
 use proptest::prelude::*;
 
 use crate::OpenWire;
+use crate::codec::typed_values::MapWriter;
 use crate::codec::*;
 use crate::message_conversion::generated_id;
 use crate::replayed_sends::{Sender, StoredSends};
@@ -120,9 +122,39 @@ fn a_wrong_beginning_ends_the_connection() {
     negotiated().play([(login("wrong", true), "login ann; lost", "async SecurityException")]);
 }
 
+fn negotiated_with_inactivity(duration_ms: i64) -> Engine {
+    let mut options = MapWriter::default();
+    options.add("MaxInactivityDuration", &FieldValue::I64(duration_ms));
+    let format = WireFormatInfo { options: options.finish(), ..WireFormatInfo::plain() };
+    let mut engine = Engine::new(OpenWire::default(), read);
+    engine.play([(client(Command::WireFormat(format)), "", "WireFormat; Broker")]);
+    engine
+}
+
+#[test]
+fn a_silent_unused_connection_lasts_an_hour_only_if_keep_alives_are_off() {
+    for (duration_ms, ends_at_s) in [(0, 3600), (30_000, 45)] {
+        let mut engine = negotiated_with_inactivity(duration_ms);
+        for second in [ends_at_s - 1, ends_at_s] {
+            engine.connection.handle_timeout(second * 1_000_000);
+            assert_eq!(engine.connection.is_closed(), second == ends_at_s, "{duration_ms} ms, after {second} s");
+        }
+    }
+}
+
+#[test]
+fn a_silent_client_stays_logged_in_only_if_keep_alives_are_off() {
+    for (duration_ms, stays) in [(0, true), (30_000, false)] {
+        let mut engine = negotiated_with_inactivity(duration_ms);
+        engine.play([(login("pw", false), "login ann; vhost eu; Link(WatchTemporaryQueues)", "ok")]);
+        engine.connection.handle_timeout(86_400 * 1_000_000);
+        assert_eq!(engine.connection.is_open(), stays, "{duration_ms} ms");
+    }
+}
+
 #[test]
 fn a_client_that_shows_life_may_log_in_for_an_hour() {
-    let mut engine = negotiated();
+    let mut engine = negotiated_with_inactivity(30_000);
     for second in (20..=3600).step_by(20) {
         assert!(!engine.connection.is_closed(), "before {second} s");
         engine.connection.handle_timeout(second * 1_000_000);
