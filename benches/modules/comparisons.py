@@ -50,7 +50,7 @@ def perf_test(title: str, load: Load, *ratios: Ratio, peers: tuple[Peer, ...] = 
 
 PARTS = {
     "one": perf_test(
-        "one queue", Load(), Ratio(Metric.RATE, 7), Ratio(Metric.CPU, 10), peers=WITH_FLOOR, at_most={Metric.CORE: 4, Metric.WRITTEN: 3.6}
+        "one queue", Load(), Ratio(Metric.RATE, 8), Ratio(Metric.CPU, 10), peers=WITH_FLOOR, at_most={Metric.CORE: 4, Metric.WRITTEN: 3.6}
     ),
     "ten": perf_test("ten queues", Load(queues=10, publishers=10, window=200, prefetch=500, ack_every=100), Ratio(Metric.RATE, 7)),
     "tiny": perf_test("12 bytes", Load(size=12, window=3000, prefetch=5000, ack_every=1000), Ratio(Metric.RATE, 11)),
@@ -58,7 +58,7 @@ PARTS = {
     "single": perf_test("one at a time", Load(window=1, prefetch=1, ack_every=1), Ratio(Metric.RATE, 3), peers=WITH_FLOOR),
     "fanout": perf_test("fan-out to ten queues", Load(queues=10, fan_out=True, window=200, prefetch=500, ack_every=100), Ratio(Metric.RATE, 9.9)),
     "everyday": perf_test(
-        "2,000 a second", Load(rate=2000, window=200, prefetch=200, ack_every=1), Ratio(Metric.CPU, 1.7), peers=WITH_FLOOR, at_most={Metric.MEDIAN: 1}
+        "2,000 a second", Load(rate=2000, window=200, prefetch=200, ack_every=1), Ratio(Metric.CPU, 2), peers=WITH_FLOOR, at_most={Metric.MEDIAN: 1}
     ),
     "tls": perf_test("one queue, TLS clients", Load(tls=True), Ratio(Metric.RATE)),
     "go": Part("one queue, Go clients", "1,000 unconfirmed, prefetch 2,000", turns.with_go(Load()), [Ratio(Metric.RATE, 1.8)], (Peer.NATS,)),

@@ -27,13 +27,13 @@ from figures import ratios, report
 from loads import Load, Running, Tick
 from members import Members
 from suite import Given, Measure, Option, Suite, one_of, positive
-from suites.overload import expecting_no_elections, throughput, ticks
+from suites.overload import expecting_no_elections, terms, throughput, ticks
 from suites.slow import p99_ms, starved
 from turns import Metric
 
 WARM_UP_S = 2
-# A new leader keeps its queue for this long, however late its followers are.
-IN_OFFICE_S = 5
+# Leaders are rebalanced 10 s after a start or a pause of the cluster, and a new leader is never handed over as slow.
+SETTLED_S, SETTLING_ATTEMPTS = 12, 5
 # So long that all else is a small part of it.
 COUNTED_ROUND_TRIP_S, COUNTED_DECLARES = 0.05, 20
 # The pause is longer than a slow member runs. Without it, most declarations would fall into that time.
@@ -211,6 +211,15 @@ def written(bench: Bench) -> None:
     report(f"{many}, compared with one", ratios(ours[many], ours[one]), "times", 1.5)
 
 
+def wait_for_settled_leaders(ours: Members) -> None:
+    for _ in range(SETTLING_ATTEMPTS):
+        before = terms(ours)
+        time.sleep(SETTLED_S)
+        if terms(ours) == before:
+            return
+    raise AssertionError("leaders keep changing without a load")
+
+
 def large(bench: Bench) -> None:
     """one large message on disks of 125 MB/s, while a queue of each member gets a small one every 10 ms"""
 
@@ -222,7 +231,8 @@ def large(bench: Bench) -> None:
             frames, channel = message(big, bench.given.message_mib << 20), ending.enter_context(Channel(cluster.address))
             ending.enter_context(disk_limits.gp3(cluster.pids, cluster.folder))
             probes = [ending.enter_context(probing(f"127.0.0.1:{port}", name, partial(message, name, 16), 0.01)) for port, name in zip(cluster.ports, small, strict=True)]
-            time.sleep(IN_OFFICE_S)
+            if broker.name == HOLDFAST:
+                wait_for_settled_leaders(bench.ours)
             with expecting_no_elections(bench.ours) if broker.name == HOLDFAST else contextlib.nullcontext():
                 began = time.time()
                 channel.publish(frames)

@@ -141,7 +141,12 @@ class Bench:
             self.tools.produce(target, topic, self.given.backlog, KIB, self.given.producer)
             return read(target, topic, None)
 
-        show_rates(part, self.take_turns(self.clusters, read, fill), {KAFKA: 0.8 if is_cached else 1})
+        runs = self.take_turns(self.clusters, read, fill)
+        show_rates(part, runs, {KAFKA: 0.8 if is_cached else 1})
+        cpu = {name: [it.usage.brokers_us for it in found] for name, found in runs.items()}
+        ours = cpu.pop(HOLDFAST)
+        for name, theirs in cpu.items():
+            report(f"{part}: CPU compared with {name}", ratios(ours, theirs), "times", 1.5 if name == KAFKA and not is_cached else None)
 
     def steady(self, target: Target, topic: str, seconds: int) -> Run:
         return self.tools.produce(target, topic, STEADY_RATE * seconds, KIB, self.given.producer, STEADY_RATE)

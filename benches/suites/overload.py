@@ -79,14 +79,15 @@ def declared(members: Members, count: int) -> Queues:
     return queues
 
 
+def terms(members: Members) -> float:
+    return meters.metric(members.described, "rabbitmq_raft_term") / MEMBERS
+
+
 @contextlib.contextmanager
 def expecting_no_elections(members: Members) -> Iterator[None]:
-    def terms() -> float:
-        return meters.metric(members.described, "rabbitmq_raft_term") / MEMBERS
-
-    before = terms()
+    before = terms(members)
     yield
-    report("leader changes", [terms() - before], "", 0)
+    report("leader changes", [terms(members) - before], "", 0)
 
 
 def ticks(client: Running, seconds: float) -> list[Tick]:
@@ -166,7 +167,7 @@ def publish(given: Given, folder: Path) -> None:
             ended = time.monotonic()
         received = meters.metric(members.described, RECEIVED)
         report("messages that then wait for the consumers", [meters.metric(members.described, "rabbitmq_queue_messages_ready") / peak], "s of the peak")
-        with offering(light) as client:
+        with expecting_no_elections(members), offering(light) as client:
             while throughput([tick := client.next_tick()]) < 0.9 * light or (tick.p99_ms or math.inf) > 2 * usual_ms:
                 assert time.monotonic() - ended < given.patience, "the cluster does not recover"
                 received += tick.confirmed
