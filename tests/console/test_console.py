@@ -636,7 +636,7 @@ class Queues(ConsoleTest):
 
     def test_a_queue_says_which_of_its_limits_counts(self) -> None:
         self.addCleanup(cluster.api, "policies/%2F/most", method="DELETE")
-        words = "counts, since it is smaller"
+        words = "applies, since it is smaller"
         for limit, overruled in ((500, f"max-lengthx-max-length {words} 500"), (40, f"x-max-lengthmax-length {words} 50")):
             cluster.api("policies/%2F/most", method="PUT", pattern="^thumbnails$", definition={"max-length": limit})
             self.open_queue("thumbnails")
@@ -667,7 +667,7 @@ class Queues(ConsoleTest):
 
     def test_dead_letters_go_back_to_the_queue_that_they_left(self) -> None:
         self.open_queue("failed")
-        expect(self.page.get_by_label("What needs you")).to_contain_text("4 dead letters. Look why, then retry them.")
+        expect(self.page.get_by_label("What needs you")).to_contain_text("4 dead letters. Find the cause, then retry them.")
         self.do("Retry dead letters", "Send back", died="invoices", count="3")
         expect(self.page.get_by_label("Figures")).to_contain_text("ready1")
         self.page.get_by_role("button", name="Move messages").click()
@@ -1066,7 +1066,7 @@ class Others(ConsoleTest):
         expect(dialog).to_contain_text("failed would still follow short-life: its priority is higher.")
         self.picture("policy-takes")
         dialog.get_by_label("Name").fill("other")
-        expect(dialog).to_contain_text("invoices and orders would still follow most: of equal priorities, the first by name counts.")
+        expect(dialog).to_contain_text("invoices and orders would still follow most: of equal priorities, the first by name applies.")
         dialog.get_by_label("Priority").fill("1")
         expect(dialog).to_contain_text("invoices and orders would follow this one instead of most.")
         dialog.get_by_role("button", name="Cancel").click()
@@ -1161,7 +1161,7 @@ class Streams(ConsoleTest):
         for button, offsets in ("Later", "20 to 39"), ("Newest", "25 to 44"), ("Earlier", "5 to 24"), ("Oldest", "0 to 19"):
             messages.get_by_role("button", name=button).click()
             expect(shown).to_have_text(f"Offsets {offsets}")
-        for place, text in ("2026-02-30", "That is no place"), ("2999-01-01 09:41", "The next message gets offset 45"), ("41", '"order": 44'):
+        for place, text in ("2026-02-30", "That is not a valid position"), ("2999-01-01 09:41", "The next message gets offset 45"), ("41", '"order": 44'):
             messages.get_by_label("Show messages from").fill(place)
             page.keyboard.press("Enter")
             expect(messages).to_contain_text(text)

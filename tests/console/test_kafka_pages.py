@@ -159,7 +159,7 @@ class Actions(KafkaTest):
             expect(status).to_contain_text(f"Searched to the end. Found {found} records")
             expect(records).to_have_count(found)
         self.search(start="2026-02-30", text="fresh")
-        expect(self.card("Records")).to_contain_text("That is no time")
+        expect(self.card("Records")).to_contain_text("That is not a valid time")
         self.click("Follow")
         expect(status).to_contain_text("Following.")
         for value in "fresh 1", "other", "fresh 2":

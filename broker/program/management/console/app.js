@@ -241,7 +241,7 @@ async function refresh() {
       return;
     }
     const isSilent = error instanceof ApiError && error.status === 0;
-    const why = error instanceof ApiError ? error.message : `This page has a fault: ${error}`;
+    const why = error instanceof ApiError ? error.message : `This page failed: ${error}`;
     fill(trouble, isSilent ? silence() : why);
     trouble.hidden = false;
     main.classList.toggle("outdated", isSilent);
@@ -278,7 +278,11 @@ async function showPage() {
   freshAt = null;
   shown = makePage();
   if (!shown) {
-    fill(main, h("h1", {}, "There is no such page"), h("p", {}, "Or it needs a tag that your user does not have."));
+    fill(
+      main,
+      h("h1", {}, "There is no such page"),
+      h("p", {}, "The address is wrong, or the page needs a tag that your user does not have."),
+    );
     return;
   }
   const page = shown;

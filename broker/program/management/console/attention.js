@@ -170,13 +170,13 @@ export function concernsOf(queue, holdsDeadLetters) {
   if (lost) {
     const isInMemory = queue.copies?.length === 0;
     const what = isInMemory
-      ? `gone with ${names(lost.missing)}, in whose memory it was`
+      ? `lost, because it was only in the memory of ${names(lost.missing)}`
       : "quorum lost, so nobody can publish or consume";
     const todo = isInMemory ? "Its applications declare it again." : `Start ${lost.start}.`;
     return [{ queue, level: "bad", weight: isInMemory ? 940 : 1000, what, todo, missing: lost.missing, lost: true }];
   }
   if (stateOf(queue) === "leaderless") {
-    const todo = "Wait a few seconds for a new leader. If it stays so, see its members.";
+    const todo = "Wait a few seconds for a new leader. If none is elected, check its members.";
     return [{ queue, level: "bad", weight: 950, what: "no leader: nobody can publish or consume", todo }];
   }
   /** @type {Concern[]} */
@@ -247,7 +247,7 @@ export function concernsOfConsumers(consumers) {
   return [...worst.values()].flatMap((it) => {
     if (groupOf(it)) return concernOfGroup({ ...it, name: groupOf(it) });
     const what = `its consumer ${it.name} is behind by ${duration(it.lag_ms)}`;
-    const todo = "See whether it runs and keeps up. If nobody uses its name any more, let the stream forget it.";
+    const todo = "Check that it runs and keeps up. If it is no longer used, delete its offset.";
     return [{ queue: { vhost: it.vhost, name: it.stream }, level: "warn", weight: 200, what, todo }];
   });
 }
@@ -264,7 +264,7 @@ function backlogOf(queue, holdsDeadLetters) {
   const limit = refusesPublishers(queue);
   if (queue.paused_for_ms !== undefined) {
     const what = `paused for ${duration(queue.paused_for_ms)}; ${waiting(ready)}${limit ? ", and publishes are rejected" : ""}`;
-    const todo = "Resume it when its consumers may go on.";
+    const todo = "Resume it when its consumers are ready.";
     return { queue, level: limit ? "bad" : "warn", weight: limit ? 900 : 480, what, todo };
   }
   // Dead letters on their way are no concern, so the queue must be full, or get no new ones.
@@ -284,7 +284,7 @@ function backlogOf(queue, holdsDeadLetters) {
       level: "warn",
       weight: 300,
       what,
-      todo: "Look why, then retry them.",
+      todo: "Find the cause, then retry them.",
     };
   }
   const hasWaited = queue.oldest_message_age_ms > BEHIND_FOR_MS;

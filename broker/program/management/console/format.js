@@ -98,7 +98,7 @@ export const TIME_EXAMPLE = "2026-12-24 09:41";
  * @param {string} text
  * @param {string} [complaint] the error's message
  */
-export function readTime(text, complaint = `That is no time. Write a local time such as ${TIME_EXAMPLE}.`) {
+export function readTime(text, complaint = `That is not a valid time. Write a local time such as ${TIME_EXAMPLE}.`) {
   const [, year, month, day, time = "00:00"] = /^(\d{4})-(\d\d)-(\d\d)(?:[ T](\d\d:\d\d(?::\d\d)?))?$/.exec(text) ?? [];
   const date = new Date(`${year}-${month}-${day}T${time}`);
   // A day that the month lacks would become one of the next month.

@@ -215,13 +215,13 @@ function permit(user, hosts, own, refresh) {
       { name: "configure", label: "Configure: declare and delete", value: first.configure, hint: pattern },
       { name: "write", label: "Write: publish and bind to", value: first.write },
       { name: "read", label: "Read: consume and bind from", value: first.read },
-      { name: "none", label: "Take the permissions away: the user may not enter it", kind: "check" },
+      { name: "none", label: "Revoke all access to this virtual host", kind: "check" },
     ],
     act: async ({ vhost = "", none, ...patterns }) => {
       if (none === "true") {
         if (own.some((it) => it.vhost === vhost)) await remove(`permissions/${path(vhost, user)}`);
         await refresh();
-        return `${user} may not enter ${vhost}.`;
+        return `${user} has no access to ${vhost}.`;
       }
       await put(`permissions/${path(vhost, user)}`, patterns);
       await refresh();

@@ -14,7 +14,7 @@ const STATES = {
   waitingForMembers: { level: "warn", what: "waits for members" },
   lagging: { level: "warn", what: "lags" },
   queuesBehind: { level: "warn", what: "has queues that are behind" },
-  storeUnreachable: { level: "bad", what: "cannot reach its store" },
+  storeUnreachable: { level: "bad", what: "cannot reach object storage" },
   storeRefuses: { level: "bad", what: "is rejected by object storage" },
   archiveTaken: { level: "bad", what: "is written by another cluster" },
   wrongKey: { level: "bad", what: "lacks the right key" },
@@ -133,7 +133,7 @@ function state(archive) {
       fact("backlog of this member", `${size(archive.backlog_bytes)} of ${size(archive.max_backlog_bytes)}`),
       behind.count > 0 && fact(`${counted(behind.count, "queue")} behind`, names(behind.names, behind.count)),
       superseded && [
-        fact("the successor went on from", point(superseded.point)),
+        fact("the successor continued from", point(superseded.point)),
         fact("later messages", superseded.tail_archived ? "are in the archive" : "are not all in the archive yet"),
       ],
     ),

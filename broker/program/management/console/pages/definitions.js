@@ -32,7 +32,7 @@ export function page() {
       const answer = await post("definitions?report_differences=true", JSON.parse(text));
       fill(
         result,
-        h("p", { class: "good" }, `${file.name} is imported. Objects that it does not name have stayed.`),
+        h("p", { class: "good" }, `${file.name} is imported. Objects that are not in the file are unchanged.`),
         (answer?.warnings ?? []).map((it) => h("p", { role: "alert" }, `Warning: ${it.reason}`)),
       );
     } catch (error) {
@@ -74,7 +74,7 @@ export function page() {
       h(
         "p",
         {},
-        "Adds what the file has. It replaces users, with their passwords, permissions and policies of the same name. RabbitMQ's exports fit, too.",
+        "Adds what the file has. It replaces users, with their passwords, permissions and policies of the same name. RabbitMQ's exports also work.",
       ),
       h("form", { class: "line", onsubmit: load }, input, h("button", { class: "main" }, "Import")),
       result,
@@ -152,7 +152,8 @@ function setParameter(known, refresh) {
 function dropParameter(name, refresh) {
   ask({
     title: `Delete ${name}?`,
-    text: name === "cluster_name" ? "The cluster's id is its name then." : "Tools that read it no longer find it.",
+    text:
+      name === "cluster_name" ? "The cluster will use its id as its name." : "Tools that read it no longer find it.",
     action: "Delete",
     destroys: true,
     act: async () => {

@@ -137,7 +137,7 @@ export function one(vhost, name) {
       picture,
       h("h2", {}, `Leads to ${counted(bindings.length, "binding")}`),
       bindings.length === 0
-        ? h("p", { class: "none" }, "Nothing is bound to it: what is published here is gone.")
+        ? h("p", { class: "none" }, "Nothing is bound to it: messages published here are dropped.")
         : [draw(title, bindings.slice(0, DRAWN)), bindingList(vhost, bindings, isOpen, refresh)],
     );
   }

@@ -45,11 +45,11 @@ export function editLimits(kind, owner, values, refresh) {
   const entries = Object.entries(kind.limits);
   ask({
     title: `Limits of ${owner}`,
-    text: "What is there already stays, even if it is more.",
+    text: "A lower limit does not remove what already exists.",
     action: "Set",
     fields: entries.map(([name, words]) => ({
       name,
-      label: `Most ${words}`,
+      label: `Maximum ${words}`,
       kind: "number",
       value: values[name] === undefined ? "" : String(values[name]),
       hint: "Empty: no limit.",
@@ -57,7 +57,7 @@ export function editLimits(kind, owner, values, refresh) {
     })),
     act: async (written) => {
       for (const [name, words] of entries) {
-        if (!/^\d*$/.test(written[name] ?? "")) throw new RangeError(`Most ${words}: write a whole number.`);
+        if (!/^\d*$/.test(written[name] ?? "")) throw new RangeError(`Maximum ${words}: write a whole number.`);
       }
       for (const [name] of entries) {
         const where = `${kind.where}/${path(owner, name)}`;

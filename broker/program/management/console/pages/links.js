@@ -126,7 +126,7 @@ async function resumeAll(refresh) {
   const paused = (await get("links?columns=paused")).filter((/** @type {any} */ it) => it.paused);
   ask({
     title: `Resume ${counted(paused.length, "link")}?`,
-    text: "They take messages from their sources, which no other cluster gets then.",
+    text: "They consume from their sources, so no other cluster will get those messages.",
     action: "Resume",
     act: async () => {
       await remove("links/paused");

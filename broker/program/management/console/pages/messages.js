@@ -37,7 +37,7 @@ export function showMessage(message, actions, note) {
     died && `${died} in ${diedIn}`,
     message.delivery_count > 0 && `delivered ${count(message.delivery_count)} × before`,
     typeof message.expires_in_ms === "number" && `expires in ${duration(message.expires_in_ms)}`,
-    typeof message.rests_for_ms === "number" && `rests for ${duration(message.rests_for_ms)}`,
+    typeof message.rests_for_ms === "number" && `next retry in ${duration(message.rests_for_ms)}`,
     note,
   ].filter(Boolean);
   const isCut =

@@ -163,7 +163,7 @@ function retry(place, chosen) {
     title: `Retry ${counted(dead.length, "message")}?`,
     text: [
       h("p", {}, back),
-      others > 0 && h("p", {}, `The other ${count(others)} of the chosen ones stay: they are no dead letters.`),
+      others > 0 && h("p", {}, `The other ${count(others)} of the chosen ones stay: they are not dead letters.`),
     ],
     action: "Send back",
     act: () => treat(place, "move", dead, { to_origin: true }),

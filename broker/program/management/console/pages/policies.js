@@ -197,7 +197,7 @@ function matchesQueue(policy, queue, kind) {
  */
 function changesOfPolicies(kind, asked, queues, policies) {
   const others = policies.filter((it) => it.vhost === asked.vhost && it.name !== asked.name);
-  // Of policies with the same priority, the first by name counts. One that has no name yet is taken for the last.
+  // Of policies with the same priority, the first by name applies. One that has no name yet is taken for the last.
   const isBefore = (/** @type {any} */ one, /** @type {any} */ other) =>
     one.priority === other.priority
       ? one.name !== "" && (other.name === "" || one.name < other.name)
@@ -215,7 +215,7 @@ function changesOfPolicies(kind, asked, queues, policies) {
     const isNext = isMatched && (rival === null || isBefore(asked, rival));
     if (isNext && isOwn) continue;
     const why =
-      rival?.priority === asked.priority ? "of equal priorities, the first by name counts" : "its priority is higher";
+      rival?.priority === asked.priority ? "of equal priorities, the first by name applies" : "its priority is higher";
     const what =
       isNext || isOwn
         ? `would follow ${isNext ? "this one" : (rival?.name ?? "none")} instead of ${today}`
@@ -244,7 +244,7 @@ async function edit(kind, policy, { queues, policies }, refresh) {
       label: "Pattern",
       value: policy?.pattern ?? "^",
       required: true,
-      hint: "A regular expression for names. ^ is their beginning: ^ alone fits all.",
+      hint: "A regular expression for names. ^ matches the start of a name, so ^ alone matches all.",
     },
     {
       name: "to",
@@ -302,7 +302,7 @@ async function edit(kind, policy, { queues, policies }, refresh) {
     try {
       new RegExp(asked.pattern);
     } catch {
-      fill(matches, "The pattern is no regular expression yet.");
+      fill(matches, "The pattern is not a valid regular expression.");
       return;
     }
     const all = queues();

@@ -118,7 +118,7 @@ export function drawPublishers(card, queue, graveOf) {
     card,
     h("h2", {}, `Publishers (${count(publishers.length)})`),
     publishers.length > 0 && publisherTable(publishers),
-    isAnonymous && h("p", {}, "Those who published to it have closed their channels."),
+    isAnonymous && h("p", {}, "Its publishers have closed their channels."),
     through.length > 0 && h("p", {}, through.flat()),
     graveOf.length > 0 && h("p", {}, `It gets the dead letters of ${names(graveOf)}.`),
     incoming.length + publishers.length + graveOf.length === 0 && h("p", { class: "none" }, none),

@@ -265,7 +265,7 @@ export function drawCopies(card, queue) {
     );
   };
   const copies = queue.copies ?? [];
-  const single = `It lives in the memory of ${queue.leader}, and goes with it.`;
+  const single = `It lives in the memory of ${queue.leader}, and is lost if that member stops.`;
   fill(
     card,
     h("h2", {}, "Replicas"),
@@ -311,7 +311,7 @@ function overruled(queue, key) {
     return "";
   const winner = isArgument ? name : `x-${name}`;
   const isSmaller = isLimit(name) && own >= 0 && queue.type !== "stream";
-  return isSmaller ? `${winner} counts, since it is smaller` : `${winner} counts`;
+  return isSmaller ? `${winner} applies, since it is smaller` : `${winner} applies`;
 }
 
 /**

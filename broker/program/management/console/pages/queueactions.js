@@ -68,7 +68,7 @@ export async function bind(vhost, name, refresh) {
 function purge(where, queue, again) {
   ask({
     title: `Purge ${queue.name}?`,
-    text: `${counted(queue.messages_ready ?? 0, "ready message")} will be gone for good. Those that consumers have stay${queue.messages_dlx > 0 ? ", and so do its waiting dead letters" : ""}.`,
+    text: `${counted(queue.messages_ready ?? 0, "ready message")} will be gone for good. Unacknowledged messages stay${queue.messages_dlx > 0 ? ", and so do its waiting dead letters" : ""}.`,
     action: "Purge the queue",
     destroys: true,
     act: async () => {

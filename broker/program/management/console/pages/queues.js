@@ -148,7 +148,7 @@ async function declare() {
         half: true,
         hint: "Both are replicated.",
       },
-      { name: "most", label: "Most messages", kind: "number", half: true, hint: "Empty: no limit." },
+      { name: "most", label: "Maximum messages", kind: "number", half: true, hint: "Empty: no limit." },
       {
         name: "full",
         label: "When it is full",
@@ -173,7 +173,7 @@ async function declare() {
     ],
     act: async ({ vhost = "", name = "", type, arguments: written = "", ...rest }) => {
       const rules = { "x-queue-type": type, ...limits(rest), ...readObject(written) };
-      const instead = "Its arguments cannot be changed, but a policy can set limits and times to live for it.";
+      const instead = "Its arguments cannot be changed, but a policy can set limits and TTLs for it.";
       await mustBeNew(`queues/${path(vhost)}`, name, "queue", instead);
       await put(`queues/${path(vhost, name)}`, { durable: true, arguments: rules });
       location.hash = link("queues", vhost, name);

@@ -224,7 +224,7 @@ export class Records {
       : "The last offsets have no records. A search begins at the oldest.";
     fill(
       this.status,
-      records.length > 0 ? `The last records of ${which}, newest first. Looking changes nothing for consumers.` : none,
+      records.length > 0 ? `The last records of ${which}, newest first. Browsing does not affect consumers.` : none,
     );
     fill(this.control);
   }

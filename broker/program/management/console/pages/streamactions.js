@@ -20,7 +20,7 @@ export const PLACES = "An offset, first, last, next, or a local time such as 202
 export function readPlace(key, written) {
   const text = written.trim();
   if (/^(\d+|first|last|next)$/.test(text)) return { [key]: text };
-  return { [`${key}_ms`]: String(readTime(text, `That is no place. ${PLACES}`)) };
+  return { [`${key}_ms`]: String(readTime(text, `That is not a valid position. ${PLACES}`)) };
 }
 
 /**
@@ -51,7 +51,7 @@ export function streamActions(vhost, name, { stream, refresh, again }) {
 function trim(vhost, name, again) {
   ask({
     title: `Trim ${name}?`,
-    text: "The messages before this place will be gone for good, also those that a consumer has not read.",
+    text: "The messages before this position will be gone for good, including those that a consumer has not read.",
     fields: [{ name: "place", label: "Remove all before", required: true, hint: PLACES }],
     action: "Trim the stream",
     destroys: true,
@@ -74,7 +74,7 @@ export function offsetActions({ vhost, stream, name, offset, active }, refresh) 
   const reset = () =>
     ask({
       title: `Reset the offset of ${name}`,
-      text: `It is at ${offset}. From an earlier place it gets messages again, and a later place skips messages. An active consumer continues there at once.`,
+      text: `It is at ${offset}. An earlier position redelivers messages, and a later one skips messages. An active consumer continues there at once.`,
       fields: [{ name: "place", label: "Continue at", required: true, hint: PLACES }],
       action: "Reset the offset",
       act: async ({ place = "" }) => {

@@ -53,7 +53,7 @@ export class StreamMessages {
           button("Newest", () => this.load("next", true)),
         ),
       ),
-      h("p", { class: "hint", id: "places" }, `${PLACES} Looking changes nothing for consumers.`),
+      h("p", { class: "hint", id: "places" }, `${PLACES} Browsing does not affect consumers.`),
       this.rows,
       this.turns,
     );

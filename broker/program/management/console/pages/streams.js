@@ -47,7 +47,7 @@ export function page() {
     finds: "name, virtual host or policy",
     query: "&without_kafka_partitions=true",
     sort: "name",
-    empty: "There is no stream yet. A stream keeps its messages, so that many consumers can read them, and again.",
+    empty: "There is no stream yet. A stream keeps its messages, so that many consumers can read and replay them.",
     columns: [
       {
         title: "Stream",
