@@ -130,7 +130,8 @@ async fn check(seed: u64) {
 #[tokio::test]
 async fn once_a_cluster_is_ready_no_later_pass_changes_anything_but_its_status() {
     let mut failed = Vec::new();
-    for seed in 0..std::env::var("HOLDFAST_SPECS").map_or(SEEDS, |seeds| seeds.parse().expect("a number")) {
+    let first: u64 = std::env::var("HOLDFAST_SEED").map_or(0, |seed| seed.parse().expect("a number"));
+    for seed in first..first + std::env::var("HOLDFAST_SPECS").map_or(SEEDS, |seeds| seeds.parse().expect("a number")) {
         failed.extend(AssertUnwindSafe(check(seed)).catch_unwind().await.err().map(|_| seed));
     }
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");

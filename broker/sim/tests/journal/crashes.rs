@@ -64,8 +64,10 @@ fn a_full_simulated_disk_uses_the_reserve_and_loses_nothing() {
 /// that is not on the disk. Everything that a start reports must survive a power loss all the same.
 #[test]
 fn reported_writes_survive_random_crashes() {
-    let reused: u64 = (0..100).map(run).sum();
-    assert!(reused > 20, "only {reused} files were used again");
+    let first: u64 = std::env::var("HOLDFAST_SEED").map_or(0, |seed| seed.parse().expect("a number"));
+    let reused: u64 = (first..first + 100).map(run).sum();
+    // Other seeds may reuse fewer by chance.
+    assert!(first > 0 || reused > 20, "only {reused} files were used again");
 }
 
 /// Regression: the last batch replaced an old segment, but its sync failed. The next start saw the batch in the page

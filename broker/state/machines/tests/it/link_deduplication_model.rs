@@ -178,7 +178,8 @@ fn faults_of(seed: u64, tells_of_repeats: bool) -> Vec<(u128, u64)> {
 
 #[test]
 fn each_queue_stores_each_forwarded_message_once() {
-    for seed in 0..10 {
+    let first: u64 = std::env::var("HOLDFAST_SEED").map_or(0, |seed| seed.parse().expect("a number"));
+    for seed in first..first + 10 {
         assert_eq!(faults_of(seed, true), [], "seed {seed}");
     }
 }
