@@ -37,7 +37,7 @@ const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub struct Arguments {
-    /// The cluster. Default: the only one of the namespace
+    /// The cluster. Default: the only one in the namespace
     #[arg(value_parser = object_name)]
     cluster: Option<String>,
     /// How pods are removed

@@ -74,7 +74,7 @@ enum Command {
     Groups(kafka_commands::GroupsArguments),
     /// Preview a reset of a consumer group's offsets, or carry it out with --execute
     ResetOffsets(kafka_commands::ResetArguments),
-    /// Start now what waits for a maintenance window
+    /// Start pending changes now, instead of in the next maintenance window
     Maintain(start_maintenance_now::Arguments),
     /// Restart all members one at a time, or only one, as safely as an upgrade
     Restart(restart_replace::RestartArguments),
@@ -88,7 +88,7 @@ enum Command {
     Restore(restore::Arguments),
     /// Make a standby the primary, or check what that would mean for clients
     Promote(promote::Arguments),
-    /// Close a primary's clients and store its last point, for `promote --switchover`
+    /// Close a primary's client connections and archive its last point, for `promote --switchover`
     HandOver(hand_over::Arguments),
     /// Switch from a primary to its standby without a loss: `promote --switchover`, then `hand-over`
     Switchover(switchover::Arguments),
@@ -102,7 +102,7 @@ enum Command {
     Support(support::Arguments),
     /// Prepare the objects of all namespaces for a rollback to a release without v1beta1
     PrepareRollback,
-    /// Print a script that completes `kubectl-holdfast` in a shell
+    /// Print a shell completion script for `kubectl-holdfast`
     Completion { shell: clap_complete::Shell },
 }
 

@@ -26,7 +26,7 @@ use crate::output::{Exit, Output, note};
 
 #[derive(Args)]
 pub struct Arguments {
-    /// The cluster. Default: the only one of the namespace
+    /// The cluster. Default: the only one in the namespace
     #[arg(value_parser = object_name)]
     cluster: Option<String>,
     /// The file to write, which must not exist. Default: holdfast-support-CLUSTER-TIME.tar.gz
@@ -35,7 +35,7 @@ pub struct Arguments {
     /// Maximum lines from the end of each log
     #[arg(long, value_name = "LINES", default_value_t = 10_000, value_parser = value_parser!(i64).range(1..=1_000_000))]
     tail: i64,
-    /// Only lines of logs that are newer than this, such as 2h
+    /// Only log lines newer than this, such as 2h
     #[arg(long, value_name = "TIME", value_parser = kubectl_flags::duration)]
     since: Option<Duration>,
     /// The operator's namespace. Default: all namespaces are searched

@@ -27,13 +27,13 @@ pub struct Arguments {
     /// Continue from the last archived point. The last seconds are lost
     #[arg(long)]
     failover: bool,
-    /// Continue without the store. The former primary may still serve
+    /// Fail over without access to object storage. The former primary may still serve clients
     #[arg(long)]
     forced_failover: bool,
     /// Change nothing, and report what would go wrong for clients after a promotion
     #[arg(long, conflicts_with_all = ["allow_partial", "dry_run"])]
     check: bool,
-    /// Accept a failover with queues behind
+    /// Accept a failover to a point at which some queues are behind
     #[arg(long, conflicts_with = "switchover")]
     allow_partial: bool,
     /// Skip exactly this many offsets in each stream and topic; 0 leaves no gap. Running readers and external checkpoints

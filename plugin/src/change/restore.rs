@@ -54,7 +54,7 @@ pub struct Arguments {
     /// List the lost messages, and append nothing
     #[arg(long, conflicts_with_all = ["new_name", "new_cluster"])]
     list_only: bool,
-    /// Succeed although the cluster lacks the queues of some lost messages
+    /// Succeed even if the cluster lacks the queues of some lost messages
     #[arg(long, conflicts_with_all = ["new_name", "new_cluster"])]
     skip_missing: bool,
     /// Also append the lost records of Kafka transactions, which applications may have written again
@@ -66,7 +66,7 @@ pub struct Arguments {
     /// Restore this Kafka topic, super stream or stream, with its consumers' offsets
     #[arg(long, value_name = "NAME", conflicts_with_all = ["after_failover", "new_cluster"])]
     topic: Option<String>,
-    /// Their virtual host (default: /). Without --queue and --topic, restore this whole virtual host
+    /// The queue's or topic's virtual host (default: /). Without --queue and --topic, restore this whole virtual host
     #[arg(long, value_name = "NAME")]
     vhost: Option<String>,
     /// The new name, which must not be in use
@@ -85,14 +85,14 @@ pub struct Arguments {
     /// The size of each of its volumes
     #[arg(long, value_name = "SIZE", conflicts_with_all = ["new_name", "after_failover"])]
     storage_size: Option<String>,
-    /// Accept a point with queues behind, or one more than 5 s before --time
+    /// Accept a point at which some queues are behind, or one more than 5 s before --time
     #[arg(long, conflicts_with = "backup")]
     allow_partial: bool,
     /// Skip exactly this many offsets in each stream and topic; 0 leaves no gap. Running readers and external checkpoints
     /// must then be reset. Default: skip all offsets that may have been used
     #[arg(long, value_name = "NUMBER", conflicts_with = "after_failover")]
     offset_gap: Option<OffsetGap>,
-    /// The name of the MessageQueueRestore. Default: one with the time
+    /// The name of the MessageQueueRestore. Default: a name with the current time
     #[arg(long, value_parser = object_name)]
     name: Option<String>,
     /// The storage class of volumes that are made for the restore

@@ -46,7 +46,7 @@ pub struct VerifyArgs {
     /// existed, and only the files in the manifest are read.
     #[arg(long, value_name = "FILE")]
     manifest: Option<PathBuf>,
-    /// The name of the member that the copy is of. Only needed if the file that names it is damaged.
+    /// The member that the copy was taken from. Only needed if the file that names it is damaged.
     #[arg(long, requires = "manifest")]
     member: Option<String>,
 }

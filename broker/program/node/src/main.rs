@@ -96,7 +96,7 @@ enum Command {
     },
     /// Migrate from RabbitMQ: report compatibility, import the definitions, and drain the queues.
     Migrate(Box<MigrateArgs>),
-    /// Print definitions with the users and rules of Mosquitto's password file and ACL file. The exit code is 1 if a
+    /// Convert Mosquitto's password file and ACL file to definitions, and print them. The exit code is 1 if a
     /// line is left out, or allows less than in Mosquitto.
     ConvertMosquitto(mosquitto::ConvertArgs),
     /// Print the version.

@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug, Args)]
 #[command(after_help = "Only the metadata leader responds, so give --to for each member.")]
 pub struct BackupArgs {
-    /// The name of the backup. If the archive has one of this name, it stays as it is.
+    /// The name of the backup. An existing backup of this name is left unchanged.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
     /// Accept a point at which some queues are behind, instead of waiting for them.

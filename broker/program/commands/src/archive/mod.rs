@@ -44,9 +44,9 @@ pub enum ArchiveCommand {
     /// Back up a running cluster to its archive, and wait until that completes. The backup is kept until it is
     /// released.
     Backup(backup_and_handover::BackupArgs),
-    /// Let the retention of a running cluster remove a backup from its archive.
+    /// Release a backup, so that the running cluster's retention can remove it from the archive.
     Release(backup_and_handover::ReleaseArgs),
-    /// Make a running cluster close its clients and store a last point, so that a standby takes over without a loss.
+    /// Close a primary's client connections and archive a last point, so that a standby takes over without data loss.
     HandOver(backup_and_handover::HandOverArgs),
     /// Check that a former primary can drop its data and follow its successor. It only reads the two archives.
     CheckDemotion(check_safe_to_demote::CheckArgs),

@@ -138,7 +138,7 @@ pub fn unusable(error: SettingsError) -> Failure {
 /// The point to restore.
 #[derive(Debug, Args)]
 pub struct TargetArgs {
-    /// Restore the archive's last point at or before this time, which has a zone: 2026-12-24T09:41:07Z or
+    /// Restore the archive's last point at or before this time. Include the time zone: 2026-12-24T09:41:07Z or
     /// 2026-12-24T10:41:07+01:00. Default: the latest point.
     #[arg(long, value_name = "RFC3339", value_parser = parse_time, conflicts_with_all = ["point", "backup"])]
     time: Option<u64>,

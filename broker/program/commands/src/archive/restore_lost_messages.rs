@@ -38,7 +38,7 @@ pub struct LostArgs {
     /// Only this virtual host. Default: all, or / with --queue.
     #[arg(long, value_name = "NAME")]
     vhost: Option<String>,
-    /// Only this queue or stream. That of a delayed exchange is amq.delayed.EXCHANGE.
+    /// Only this queue or stream. For a delayed exchange, give amq.delayed.EXCHANGE.
     #[arg(long, value_name = "NAME")]
     queue: Option<String>,
     /// List the lost messages, and append nothing.
@@ -47,7 +47,7 @@ pub struct LostArgs {
     /// Take what the former primary has archived so far. A later run adds the rest.
     #[arg(long)]
     allow_partial: bool,
-    /// Succeed although the cluster lacks some of the queues.
+    /// Succeed even if the cluster lacks some of the queues.
     #[arg(long)]
     skip_missing: bool,
     /// Also append the records of Kafka's transactions, even to compacted topics. The offsets that they committed do

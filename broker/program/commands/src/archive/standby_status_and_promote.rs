@@ -77,7 +77,7 @@ pub struct PromoteArgs {
     /// The id of the new cluster: a unique string, and `clusterId` if its configuration has one.
     #[arg(long, value_name = "ID")]
     cluster_id: String,
-    /// Each member of the new cluster with its peer address, the standby too. The others have empty directories.
+    /// Each member of the new cluster with its peer address, including the standby. The others must start empty.
     #[arg(long = "member", value_name = "NAME=HOST:PORT[,ZONE]", value_parser = parse_member, required = true)]
     members: Vec<meta::ExpectedMember>,
     #[command(flatten)]

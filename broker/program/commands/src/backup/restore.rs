@@ -44,7 +44,7 @@ pub enum RestoreCommand {
     /// Restore one queue into a running cluster under a new name. Nobody can use it before it is complete. Run it again
     /// to continue.
     Queue(Box<QueueArgs>),
-    /// The same for a Kafka topic, a super stream or a stream, with its settings and its consumers' offsets.
+    /// Restore a Kafka topic, super stream or stream into a running cluster, with its settings and consumer offsets.
     Topic(Box<TopicArgs>),
     /// Restore a virtual host with its queues, topics, exchanges, bindings, policies and permissions under a new name.
     Vhost(Box<VhostArgs>),

@@ -54,7 +54,7 @@ pub struct PushArgs {
     /// A copy of a member's data directory, or of its hold.
     #[arg(long, value_name = "DIR")]
     from: PathBuf,
-    /// The name of the member that the copy is of, if its hold.json does not say so.
+    /// The member that the copy was taken from, if its hold.json does not name it.
     #[arg(long, value_name = "NAME")]
     member: Option<String>,
     /// The admin API of the member that bootstraps the new cluster.
@@ -126,7 +126,7 @@ pub const SEE_THE_ADDRESS: &str = "check that --to is the admin API of a running
 /// Host and port in the URL of a member's admin API.
 ///
 /// # Errors
-/// It is not https://HOST:PORT.
+/// It is not `https://HOST:PORT`.
 pub fn admin_address(url: &str) -> Result<(String, u16), Failure> {
     let (host, port) = host_and_port(without_scheme(url)).ok_or_else(|| {
         let problem = format!("`{url}` is not https://HOST:PORT");

@@ -25,7 +25,7 @@ pub struct ArchiveArgs {
     /// The key that encrypts the archive, if --keys-path has several.
     #[arg(long, value_name = "NAME", requires = "keys_path", requires = "archive")]
     active_key: Option<String>,
-    /// Seconds between two writes to the archive. The default is shorter than the 5 of other clusters.
+    /// Seconds between two writes to the archive. Outside `dev`, the default is 5.
     #[arg(long, value_name = "N", requires = "archive", default_value_t = INTERVAL_SECONDS, value_parser = clap::value_parser!(u64).range(1..=30))]
     interval_seconds: u64,
 }

@@ -50,6 +50,7 @@ use shovels::{Shovels, SourceAddress};
 #[derive(Args)]
 #[command(after_help = "Passwords may also be in HOLDFAST_FROM_PASSWORD and HOLDFAST_TO_PASSWORD. The exit code is 1 \
                         if messages or definitions are left that should have been migrated.")]
+#[allow(rustdoc::bare_urls, reason = "the comments are the help text")]
 pub struct MigrateArgs {
     /// RabbitMQ's management API with an administrator, such as https://admin@rabbit.example.com:15671.
     #[arg(long, value_name = "URL")]

@@ -80,7 +80,7 @@ pub struct CtlArgs {
     /// Delete the queue only if it has no consumers.
     #[arg(short = 'u', long)]
     pub(super) if_unused: bool,
-    /// List the queues that run.
+    /// List the queues that are running.
     #[arg(long)]
     pub(super) online: bool,
     /// List the queues that are down.
@@ -92,7 +92,7 @@ pub struct CtlArgs {
     /// List only the federation links that are down.
     #[arg(long)]
     pub(super) only_down: bool,
-    /// Delete the shovel in any state, as without this option.
+    /// Has no effect: a shovel is deleted in any state.
     #[arg(long)]
     force: bool,
     /// The format of definitions.
@@ -101,7 +101,7 @@ pub struct CtlArgs {
     /// The host at which ports are checked.
     #[arg(long)]
     pub(super) address: Option<String>,
-    /// The check of certificates fails if one expires within this period.
+    /// Fail the certificate check if a certificate expires within this period.
     #[arg(long, default_value_t = 4)]
     pub(super) within: u32,
     /// `days`, `weeks`, `months` or `years`. For memory: `bytes`, `mb` or `gb`.
@@ -119,16 +119,16 @@ pub struct CtlArgs {
     /// How much each partition keeps, such as `20gb`.
     #[arg(long)]
     pub(super) max_length_bytes: Option<String>,
-    /// Is checked and kept as an argument of each partition. Streams have no segments of their own.
+    /// Validated and stored as an argument of each partition, but has no effect: streams have no segments of their own.
     #[arg(long)]
     pub(super) stream_max_segment_size_bytes: Option<String>,
     /// The number of replicas of each partition.
     #[arg(long)]
     pub(super) initial_cluster_size: Option<u32>,
-    /// Is kept as an argument of each partition. Their leaders are always spread over the members.
+    /// Stored as an argument of each partition, but has no effect: leaders are always spread over the members.
     #[arg(long)]
     pub(super) leader_locator: Option<String>,
-    /// Is accepted by `wait`, which asks the member instead of watching a process.
+    /// Has no effect: `wait` asks the member instead of watching a process.
     #[arg(short = 'P', long)]
     pid: Option<u32>,
     /// Has no effect: a queue is unresponsive if it is down, or its leader does not report.
@@ -137,7 +137,7 @@ pub struct CtlArgs {
     /// List only the names of plugins.
     #[arg(short, long)]
     pub(super) minimal: bool,
-    /// List the enabled plugins, which are all.
+    /// List the enabled plugins. All plugins are always enabled.
     #[arg(short = 'E', long)]
     enabled: bool,
     /// The same as `--enabled`.

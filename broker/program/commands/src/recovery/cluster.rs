@@ -1,7 +1,7 @@
 //! `holdfast-broker recover survey|plan|apply`: recovers a cluster from the remaining disks after a permanent loss of
 //! quorum.
 //!
-//! For the plan and why it is safe see [`holdfast_recovery::recovery`].
+//! For the plan and why it is safe see [`holdfast_recovery::forced_recovery`].
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ use crate::recovery::queues::{RecoverQueuesCommand, recover_queues};
 /// The subcommands of `recover`.
 #[derive(Debug, Subcommand)]
 pub enum RecoverCommand {
-    /// Print, as JSON, what a stopped member's data directory has of each group, for a plan that is made elsewhere.
+    /// Print, as JSON, the state of each Raft group in a stopped member's data directory, to plan a recovery elsewhere.
     Survey {
         /// The data directory (dataDir in the member's configuration).
         dir: PathBuf,
@@ -44,7 +44,7 @@ pub enum RecoverCommand {
         #[command(flatten)]
         gap: OffsetGapArgs,
     },
-    /// Recover single queues without quorum in a running cluster.
+    /// In a running cluster, recover individual queues that have lost quorum.
     Queues {
         #[command(subcommand)]
         command: RecoverQueuesCommand,

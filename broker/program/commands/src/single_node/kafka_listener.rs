@@ -16,7 +16,7 @@ pub(super) struct KafkaArgs {
     /// Port for Kafka clients; 0 turns it off. Default: 9092, if it is free and AMQP is on 5672.
     #[arg(long, value_name = "PORT", env = "HOLDFAST_KAFKA_PORT")]
     kafka_port: Option<u16>,
-    /// Where Kafka clients reach this member, such as localhost:9092. Default: the address on which each arrives.
+    /// Where Kafka clients reach this member, such as localhost:9092. Default: the address that each connected to.
     #[arg(long, value_name = "HOST:PORT", env = "HOLDFAST_KAFKA_ADVERTISED", value_parser = address)]
     kafka_advertised: Option<Address>,
 }

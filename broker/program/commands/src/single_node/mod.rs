@@ -74,7 +74,7 @@ pub struct SingleArgs {
     /// Where the member keeps its data. Default: a mount for RabbitMQ's or Kafka's data, or else /var/lib/holdfast.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// If started as root, give the data directory to this user, and continue with it as user and group.
+    /// If started as root, make this user the owner of the data directory, and then run as that user and group.
     #[arg(long, value_name = "ID", env = "HOLDFAST_RUN_AS")]
     run_as: Option<u32>,
     /// Definitions to import at each start: a file, or a directory of them. Default: load_definitions of rabbitmq.conf.
