@@ -4,7 +4,7 @@ use tracing_subscriber::EnvFilter;
 
 const DEFAULT: &str = "info,kube=warn,kube_client::client::builder=off";
 const CONTROLLERS: &str = "holdfast::controllers";
-/// The modules that work for all controllers. A directive for [`CONTROLLERS`] covers them too.
+/// The modules that work for all controllers. A directive for `CONTROLLERS` covers them too.
 pub const SHARED_MODULES: [&str; 7] =
     ["backup_recovery", "cluster_view", "pods", "secrets", "resources", "reconciler", "formats"];
 /// The paths below `holdfast::` that modules which log had in 0.4.0, and their present ones.

@@ -173,7 +173,7 @@ pub struct StatefulSetFacts {
     pub record: Option<TemplateRecord>,
     /// The hash of the archive that the member reads, from an annotation.
     pub source: Option<String>,
-    /// The [`Placement`](super::placement::Placement) of the member's pods, from an annotation.
+    /// The [`Placement`] of the member's pods, from an annotation.
     pub placement: Option<String>,
     /// The zone that the pod template requires.
     pub zone: Option<String>,

@@ -1,7 +1,7 @@
 //! Reads the TLS certificate that the brokers are to present to clients, and checks that they can load the TLS Secrets
 //! of the spec.
 //!
-//! Missing Secrets and keys are left to [`super::missing_references`].
+//! Missing Secrets and keys are left to `super::missing_references`.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;

@@ -27,7 +27,7 @@ use crate::{
 /// Time between two checks of a complete backup. Its schedule also checks the snapshots before it deletes any backup.
 const POLL_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Checks the snapshots of a complete backup, and asks for the next check after [`POLL_INTERVAL`]. If the backup is to be
+/// Checks the snapshots of a complete backup, and asks for the next check after `POLL_INTERVAL`. If the backup is to be
 /// verified, the first check comes after the verification. Does nothing if the cluster belongs to another operator.
 pub async fn check(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -> Result<Action, Error> {
     let namespace = backup.namespace().unwrap_or_default();

@@ -29,7 +29,7 @@ pub struct LoaderFacts {
     pub problem: Option<String>,
     /// The kubelet's message if it has evicted a pod of the Job, for example from a full disk.
     pub evicted: Option<String>,
-    /// Why the Job has had no volume for [`VOLUME_TIMEOUT`]. The snapshot then counts as unreadable for now.
+    /// Why the Job has had no volume for `VOLUME_TIMEOUT`. The snapshot then counts as unreadable for now.
     pub no_volume: Option<String>,
     /// The program's message about a damaged snapshot, or a snapshot of another backup.
     pub damage: Option<String>,

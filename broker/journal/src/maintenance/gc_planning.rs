@@ -31,11 +31,11 @@ const NEW_SEGMENTS: usize = 32;
 /// Why segments are emptied.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Reason {
-    /// See [`crate::maintenance::pressure`].
+    /// See [`crate::maintenance::disk_pressure`].
     Pressure,
     /// See [`Journal::is_wasteful`].
     Waste(Candidates),
-    /// See [`crate::maintenance::locality`].
+    /// See [`crate::maintenance::defragmentation`].
     Locality,
 }
 

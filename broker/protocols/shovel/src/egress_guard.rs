@@ -2,7 +2,7 @@
 //! URI may name.
 //!
 //! Policymakers may name local ends and what `shovels.allow` lists. Administrators may also name any ordinary address.
-//! What is not ordinary (see [`Kind`]), and the ports at which members serve something other than AMQP, are allowed only
+//! What is not ordinary (see `Kind`), and the ports at which members serve something other than AMQP, are allowed only
 //! by an entry that names just that. A name proves nothing, since its owner decides what it resolves to: each dial asks
 //! [`Guard::check_address`] about the address that it then connects to.
 

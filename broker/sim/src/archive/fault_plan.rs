@@ -28,7 +28,7 @@ pub struct ArchivePlan {
     pub standbys: usize,
     /// Nothing fails but the store.
     pub is_calm: bool,
-    /// Each disk has only [`SMALL_DISK_BYTES`].
+    /// Each disk has only `SMALL_DISK_BYTES`.
     pub has_small_disks: bool,
 }
 

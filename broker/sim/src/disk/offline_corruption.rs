@@ -115,7 +115,7 @@ impl SimDisk {
         }
     }
 
-    /// Opens the journal as a restarted process does. If the disk cannot read, tries again, up to [`STARTS`] times.
+    /// Opens the journal as a restarted process does. If the disk cannot read, tries again, up to `STARTS` times.
     ///
     /// # Errors
     /// The error of the last attempt.

@@ -74,7 +74,7 @@ pub enum LinkFault {
         length: i64,
         member: usize,
     },
-    /// See [`GATE`].
+    /// See `GATE`.
     OpenGate {
         member: usize,
     },

@@ -41,7 +41,7 @@ impl World {
     }
 
     /// Breaks the client's connection, if it has one. Does nothing if this run is replayed without the client (see
-    /// [`crate::plan`]).
+    /// [`crate::run_plan`]).
     pub fn cut_client(&mut self, id: usize) {
         let Some(client) = self.clients.iter().position(|client| client.id as usize == id + 1) else { return };
         if let Some(attached) = self.attached[client] {

@@ -2,7 +2,7 @@
 //!
 //! The size matters because a queue can hold many millions of these small records.
 //!
-//! The records are in blocks of up to [`BLOCK`]. A block is *open* (plain records) or *packed* (each record stored as
+//! The records are in blocks of up to `BLOCK`. A block is *open* (plain records) or *packed* (each record stored as
 //! its difference to the one before). Only a few recently changed blocks are open, so changes of a short map
 //! cause no packing. Neither the results of reads nor the encoded form depend on which blocks are open.
 
@@ -620,7 +620,7 @@ impl<R: Record> FromIterator<R> for PackedMap<R> {
     }
 }
 
-/// The encoded form: the number of records, then packed records in groups of [`ENCODED_TOGETHER`]. It depends only on
+/// The encoded form: the number of records, then packed records in groups of `ENCODED_TOGETHER`. It depends only on
 /// the records, not on the blocks.
 impl<R: Record> Codec for PackedMap<R> {
     fn encode(&self, out: &mut Writer) {

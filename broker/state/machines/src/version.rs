@@ -78,8 +78,8 @@ impl MachineVersion {
     pub const MQTT_EXACTLY_ONCE: MachineVersion = MachineVersion(11);
     /// A will names its user, and is deleted with that user.
     pub const WILL_USERS: MachineVersion = MachineVersion(11);
-    /// Queues, exchanges and MQTT sessions have owners ([`crate::meta::Charged`]), and shared subscriptions know their
-    /// subscribers. An MQTT session may limit what it collects without its client.
+    /// Queues, exchanges and MQTT sessions have owners ([`crate::meta::ChargedCommand`]), and shared subscriptions know
+    /// their subscribers. An MQTT session may limit what it collects without its client.
     pub const OWNED_TOPOLOGY: MachineVersion = MachineVersion(11);
     /// Adds [`crate::meta::MetaCommand::CloseQueues`].
     pub const CLOSED_QUEUES: MachineVersion = MachineVersion(10);

@@ -72,7 +72,8 @@ pub struct HostConfig {
     pub max_machine_bytes: u64,
     /// The maximum number of groups that campaign in one tick after a member was suspected.
     pub campaigns_per_tick: usize,
-    /// The largest [`crate::Window`]: how many elections, logins and the like are under way when thousands are due.
+    /// The largest [`crate::ConcurrencyWindow`]: how many elections, logins and the like are under way when thousands
+    /// are due.
     pub window: usize,
     /// With more awake groups, their heartbeats are rationed if ticks are late.
     pub overload_threshold: usize,

@@ -46,7 +46,7 @@ pub struct MemberRemoval {
     pub rebalance: Option<RebalanceStep>,
 }
 
-/// See the [module](self).
+/// See the comment at the top of this file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemovalStep {
     /// Record in the status that the member is to leave.

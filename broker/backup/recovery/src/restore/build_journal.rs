@@ -54,7 +54,7 @@ impl Restored {
 }
 
 /// Writes the bootstrap member of a new cluster into the new `journal`. Uses only copies whose files are all intact.
-/// [`super::verify_journal`] must succeed before the journal is used.
+/// `super::verify_journal` must succeed before the journal is used.
 ///
 /// # Errors
 /// If this fails, `journal` must not be used.

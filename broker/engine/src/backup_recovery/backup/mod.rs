@@ -10,7 +10,7 @@
 //! | `pin_journal_files` | a member's part: makes a hold of the files that the cut needs |
 //!
 //! The cut is one place in the log of each group: the leader's commit index after the effect barrier was closed. The
-//! effect barrier ([`crate::cluster::backup_effect_barrier`]) is closed on all members together, and holds back confirms,
+//! effect barrier (`crate::cluster::backup_effect_barrier`) is closed on all members together, and holds back confirms,
 //! deliveries and all other effects. No entry marks the place, which saves a write in every group.
 //!
 //! The result is consistent for two reasons. Everything that was confirmed before the effect barrier was closed is in

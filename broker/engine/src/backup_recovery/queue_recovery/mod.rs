@@ -12,8 +12,8 @@
 //!
 //! No member is stopped for this recovery. A group without a majority makes no progress anyway. Group 0 accepts a plan
 //! only if the queue's group has not begun another incarnation since. What members do about a new incarnation is in
-//! [`crate::backup_recovery::forced_raft_group_restart`]. The recovery of a whole cluster, whose metadata have no majority,
-//! is in `holdfast_recovery::forced_recovery`.
+//! `crate::backup_recovery::forced_raft_group_restart`. The recovery of a whole cluster, whose metadata have no
+//! majority, is in `holdfast_recovery::forced_recovery`.
 //!
 //! The leader of group 0 recovers two kinds of queues without a request. The first kind are queues whose policies say
 //! `ha-promote-on-failure: always`, once they have had no majority for [`crate::MemberConfig::recover_after`]. The

@@ -23,7 +23,7 @@ use crate::cluster::replicas::workers::{Worker, WorkerInput, WorkerOutput, Worke
 
 /// The bits of a batch's number from this one up are the index of the worker that made the batch.
 const WORKER_SHIFT: u32 = 48;
-/// More workers are of no use, and the indexes must fit above [`WORKER_SHIFT`].
+/// More workers are of no use, and the indexes must fit above `WORKER_SHIFT`.
 pub const MAX_WORKERS: usize = 64;
 
 /// The replica hosts of a member. Together they behave like one [`Host`] with all groups, and the methods have the same

@@ -1,7 +1,7 @@
 //! Restores from backup files: builds the journal of the new cluster's first member, in an empty data directory.
 //!
 //! The journal is built beside the empty one, read again and compared with the manifest, and then replaces it
-//! ([`crate::storage::journal_replacement`]). The process may end at any moment. The directory is then either that of the
+//! (`crate::storage::journal_replacement`). The process may end at any moment. The directory is then either that of the
 //! bootstrap member, or still that of an empty member, perhaps with an unfinished journal. A file in the journal says
 //! which restore has made it.
 

@@ -1,9 +1,10 @@
 //! Reads the data directories of stopped members and replaces their write-ahead logs (journals), to force the recovery
 //! of a cluster that has lost its quorum.
 //!
-//! The new journal is built in a directory beside the old one, and then replaces it ([`crate::storage::journal_replacement`]).
-//! The old one is kept under the number of its epoch. A file in the new journal describes the recovery and the former
-//! contents of the directories. With this file, an interrupted recovery can be continued.
+//! The new journal is built in a directory beside the old one, and then replaces it
+//! (`crate::storage::journal_replacement`). The old one is kept under the number of its epoch. A file in the new
+//! journal describes the recovery and the former contents of the directories. With this file, an interrupted recovery
+//! can be continued.
 
 use std::fs::File;
 use std::io::Write;

@@ -80,7 +80,7 @@ impl Passwords {
 
     /// Whether `password` matches `hash`, a PHC string. An invalid hash matches nothing, such as the empty one that
     /// stands for an unknown user. `refused` is called as soon as the password is known to be wrong, but the answer
-    /// comes only after [`REFUSED_AFTER`].
+    /// comes only after `REFUSED_AFTER`.
     pub async fn check(&self, port: LoginPort, hash: String, password: Vec<u8>, refused: impl FnOnce()) -> bool {
         let refusal_at = Instant::now() + REFUSED_AFTER;
         let is_right = timeout(PERMIT_TIMEOUT, self.is_right(port, hash, password)).await.unwrap_or(false);

@@ -3,7 +3,7 @@
 //!
 //! Members and administrators use mutual TLS with certificates of the cluster's CA. AMQP clients verify the
 //! broker's certificate. They log in with a password, or with a certificate if the configuration names CAs for
-//! that ([`crate::security::client_listener_tls`]).
+//! that (`crate::security::client_listener_tls`).
 
 use std::path::Path;
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use crate::storage::journal_replacement::{DirOperations, RealDirOperations, Repl
 
 /// The lock file. It contains the process id of its holder, for error messages.
 const LOCK: &str = "LOCK";
-/// Marks a data directory, and names its layout, or a [`Replacement`] that is under way.
+/// Marks a data directory, and names its layout, or a `Replacement` that is under way.
 pub const MARKER: &str = "HOLDFAST";
 /// The name of a new marker while it is being written. The file remains only after a crash.
 const FRESH_MARKER: &str = "HOLDFAST.new";

@@ -254,7 +254,7 @@ impl Inbox {
         answer.await.map_err(|_| CoreGone)
     }
 
-    /// Makes the core copy the engine's counters to the metrics. Returns after [`COUNTED_WITHIN`] at the latest, so
+    /// Makes the core copy the engine's counters to the metrics. Returns after `COUNTED_WITHIN` at the latest, so
     /// that metrics can be read while the core is busy or hangs. They then have the counters of the last copy.
     pub async fn count(&self) {
         let (done, counted) = oneshot::channel();

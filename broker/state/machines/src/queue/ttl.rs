@@ -99,7 +99,7 @@ impl Queue {
 }
 
 impl QueueMachine {
-    /// Group time at which the next time limit of any queue ends ([`Queue::deadline_ms`]), in milliseconds since the
+    /// Group time at which the next time limit of any queue ends (`Queue::deadline_ms`), in milliseconds since the
     /// Unix epoch.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         self.deadlines.first().map(|(at_ms, _)| *at_ms)

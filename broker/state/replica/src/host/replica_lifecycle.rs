@@ -150,7 +150,8 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     /// As [`Host::join_group`], but for a partial replica, which does not get the existing messages: see
-    /// [`crate::group::replica_without_backlog`]. The replica must not get a vote before [`Host::missing_up_to`] returns 0.
+    /// `crate::group::replica_without_backlog`. The replica must not get a vote before [`Host::missing_up_to`] returns
+    /// 0.
     pub fn join_partially(
         &mut self,
         key: RaftGroupKey,

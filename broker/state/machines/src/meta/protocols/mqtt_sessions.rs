@@ -89,7 +89,7 @@ pub enum SessionCommand {
         /// The holder when the `CONNECT` was handled. The session of a later one is neither cleared nor shortened.
         predecessor: Option<SessionId>,
     },
-    /// Leaves a shared subscription. `subscriber` is as in [`crate::meta::Charged`].
+    /// Leaves a shared subscription. `subscriber` is as in [`crate::meta::ChargedCommand`].
     Unsubscribe {
         queue: String,
         subscriber: u64,
