@@ -82,7 +82,20 @@ lint: ## format, lints, types and licences
 	$(CACHE)/cargo-deny/bin/cargo-deny --locked --workspace check licenses sources
 	cargo fmt --all --check
 	rustfmt --edition 2024 --check release/protobuf-build/src/lib.rs
+	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
+
+# The fuzzers are a workspace of their own, so this checks their dependencies again.
+lint-fuzz:
+	cargo clippy --locked --manifest-path tests/fuzz/Cargo.toml --target-dir target/fuzz/build --all-features -- -D warnings
+
+# It downloads RustSec's database.
+advisories:
+	@.ci/install cargo-deny
+	$(CACHE)/cargo-deny/bin/cargo-deny --locked --workspace check advisories
+
+rustdoc:
+	RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --keep-going
 
 crds: ## regenerate crds/, charts/install.yaml and docs/reference.md
 	@.ci/install python helm
@@ -190,6 +203,17 @@ mutants:
 	$(COMPILE) --features holdfast-sim/mutants --bin holdfast-sim
 	$(BIN)/holdfast-sim --mutants --seeds 200
 	$(subst cargo build,cargo test,$(COMPILE)) --features holdfast-sim/mutants --test scenarios -- mutants:: --include-ignored --skip every_planted_bug
+
+search: ## look for bugs with new seeds: MINUTES=10, PARTS=…
+	$(if $(filter sim,$(or $(PARTS),sim)),$(COMPILE) --bin holdfast-sim)
+	@tests/levels/search --simulator $(BIN)/holdfast-sim $(MINUTES:%=--minutes %) $(PARTS)
+
+fuzz: ## fuzz the parsers: TARGETS=…, SECONDS=n for each, SEED=n
+	tests/fuzz/run $(SECONDS:%=--seconds %) $(SEED:%=--seed %) $(TARGETS)
+
+coverage:
+	@.ci/install llvm-tools
+	tests/levels/coverage $(CASE) $(FLAGS)
 
 drill: ## faults against real processes (as root): FAULT=list
 	$(COMPILE) --bin holdfast-broker --bin holdfast-drill

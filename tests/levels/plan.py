@@ -50,6 +50,10 @@ def binary(name: str) -> str:
     return f"target/debug/{name}"
 
 
+def profiles(simulator_binary: str) -> list[str]:
+    return listed(r"^ +- ([\w-]+):", simulator_binary, "--help")
+
+
 def without_root() -> Iterator[Stage]:
     yield Stage("make sim SEEDS=10", in_background=True)
     yield Stage("make test-rust")
@@ -81,7 +85,7 @@ def slow_python() -> Iterator[Stage]:
 
 
 def simulator() -> Iterator[Stage]:
-    for profile in listed(r"^ +- ([\w-]+):", binary("holdfast-sim"), "--help"):
+    for profile in profiles(binary("holdfast-sim")):
         yield Stage(f"make sim BUILD=sim PROFILE={profile} SEEDS={SEEDS.get(profile, 20)}")
     yield Stage("make sim-faults BUILD=sim SEEDS=4")
 
@@ -103,6 +107,7 @@ def everything() -> Iterator[Stage]:
     yield Stage(f"make test-rust FLAGS='--ignored --skip {' --skip '.join(SPECIAL_RUST)}'")
     yield from (Stage(command) for command in SPECIAL_RUST.values() if command != ADMISSION)
     yield Stage("cargo test --locked --workspace --doc")
+    yield Stage("make rustdoc")
     yield Stage(".ci/install frameworks", Kind.SETUP)
     yield from slow_python()
     for fault in listed(r"^\S+", binary("holdfast-drill"), "--broker=none", "--list"):
