@@ -5,8 +5,10 @@ import contextlib
 import dataclasses
 import fcntl
 import hashlib
+import itertools
 import json
 import os
+import random
 import select
 import shlex
 import shutil
@@ -34,6 +36,9 @@ PACKAGES = {
     "4.2": ("rabbitmq-server=4.2.5", "erlang=27.3.4"),
 }
 STARTS_WITHIN = 120.0
+# Above the ports of `dev --port 0`, and below those that the system gives to other sockets.
+PORTS = range(32_000, 32_768)
+_next_ports = itertools.cycle(random.SystemRandom().sample(PORTS, len(PORTS)))
 
 # Users and virtual hosts that both servers have.
 DEFINITIONS = {
@@ -100,9 +105,12 @@ def install(version: str) -> Path:
 
 
 def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
+    """Ports are handed out in turn. The system would offer one again until its server listens."""
+    for port in itertools.islice(_next_ports, len(PORTS)):
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            return port
+    raise RuntimeError(f"no port from {PORTS[0]} to {PORTS[-1]} is free: end the servers of earlier runs")
 
 
 def answers(port: int) -> bool:
