@@ -15,23 +15,33 @@ use crate::prerequisites::{Prerequisite, lacks};
 struct Injection(Child);
 
 impl Injection {
-    fn into(member: &DevMember, inject: &str) -> Self {
-        Self::all_into(member, &[inject])
+    async fn into(member: &DevMember, inject: &str) -> Self {
+        Self::all_into(member, &[inject]).await
     }
 
-    fn all_into(member: &DevMember, all: &[&str]) -> Self {
+    async fn all_into(member: &DevMember, all: &[&str]) -> Self {
+        let pid = member.pid.expect("a running member");
         let calls: Vec<&str> = all.iter().map(|inject| inject.split_once(':').expect("call:what").0).collect();
         let child = Command::new("strace")
             .args(["-f", "-o", "/dev/null", "-e", &format!("trace={}", calls.join(","))])
             .args(all.iter().flat_map(|inject| ["-e".to_owned(), format!("inject={inject}")]))
             .arg("-p")
-            .arg(member.pid.expect("a running member").to_string())
+            .arg(pid.to_string())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .expect("strace starts");
-        Self(child)
+        let injection = Self(child);
+        eventually("strace to attach", || async { (!has_untraced_thread(pid)).then_some(()) }).await;
+        injection
     }
+}
+
+/// A process that the fault has ended already has none.
+fn has_untraced_thread(pid: i32) -> bool {
+    let Ok(threads) = std::fs::read_dir(format!("/proc/{pid}/task")) else { return false };
+    let mut statuses = threads.filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("status")).ok());
+    statuses.any(|status| status.lines().any(|line| line == "TracerPid:\t0"))
 }
 
 impl Drop for Injection {
@@ -79,7 +89,7 @@ async fn a_member_with_failing_syncs_restarts_and_loses_nothing() {
     let members = cluster.members();
     pika::publish(&uri(members[0].amqp), "orders", COUNT).await.unwrap();
     let leader = cluster.leader_of("orders").await;
-    let injection = Injection::into(&leader, "fdatasync:error=EIO");
+    let injection = Injection::into(&leader, "fdatasync:error=EIO").await;
     // The client is connected to another member, so its session survives, and its publishes wait for the next leader.
     let other = members.iter().find(|member| member.name != leader.name).unwrap();
     pika::publish(&uri(other.amqp), "orders-later", COUNT).await.unwrap();
@@ -118,7 +128,7 @@ async fn a_slow_disk_delays_only_clients_that_read_from_it() {
     // A read that must not wait (`preadv2`) returns 0 bytes, as on Linux 5.10 if the data is not in memory. Each other
     // read (`pread64`) takes ten minutes, or until the injection ends.
     let slow = ["preadv2:retval=0", "pread64:delay_enter=600000000"];
-    let injection = Injection::all_into(&leader, &slow);
+    let injection = Injection::all_into(&leader, &slow).await;
     let address = uri(leader.amqp);
     let consumer = tokio::spawn({
         let address = address.clone();
@@ -142,7 +152,7 @@ async fn a_leader_with_read_errors_hands_over_the_queue() {
     let (cluster, leader) = with_cold_messages(COUNT).await;
     let members = cluster.members();
     let term = cluster.term_of("orders").await;
-    let _injection = Injection::into(&leader, "pread64,preadv2:error=EIO");
+    let _injection = Injection::into(&leader, "pread64,preadv2:error=EIO").await;
     let other = members.iter().find(|member| member.name != leader.name).unwrap();
     assert_eq!(pika::consume(&uri(other.amqp), "orders", COUNT).await.unwrap(), COUNT, "in order, each once");
     // The member may lead the queue again a moment later, because its peers repair its replica. So the test looks at

@@ -73,7 +73,8 @@ fn an_unreadable_data_directory_is_named_and_not_changed() {
     std::fs::set_permissions(&data, std::fs::Permissions::from_mode(0o700)).unwrap();
     std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
     let copy = dir.path().join("holdfast-broker");
-    std::fs::copy(program().get_program(), &copy).unwrap();
+    // If this process wrote the file, a child of another test could inherit it open, and it would be too busy to run.
+    assert!(Command::new("install").arg(program().get_program()).arg(&copy).status().unwrap().success());
     let mut command = Command::new(&copy);
     command.args(["dev", "--port", "0", "--data-dir"]).arg(&data);
     if rustix::process::geteuid().is_root() {
