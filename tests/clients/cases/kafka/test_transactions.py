@@ -114,8 +114,8 @@ class Transactions(TransactionCase):
         self.begin("a1").commit_transaction(PATIENCE)
         self.begin("b1").abort_transaction(PATIENCE)
         self.consumer().commit(offsets=[TopicPartition(self.name, 0, 1)], asynchronous=False)
-        (group,) = until("the group", lambda: self.cluster.api("GET", "holdfast", "streams", "/", f"{self.name}#0", "consumers"))
-        self.assertEqual((group["lag"], group["lag_ms"]), (0, 0))
+        path = "holdfast", "streams", "/", f"{self.name}#0", "consumers"
+        until("no lag, once the markers are written", lambda: [(it["lag"], it["lag_ms"]) for it in self.cluster.api("GET", *path)] == [(0, 0)])
 
     def test_last_is_the_last_committed_record(self) -> None:
         self.create()
