@@ -221,6 +221,11 @@ fn bytes_read_back_where_they_were_written<F: FileSystem>(fs: &F) {
     let count = fs.open("a").expect("open").read_at(0, &mut buffer).expect("read");
     assert_eq!(&buffer[..count], b"first\0\0\0\0\0laTer");
     assert_eq!(file.read_at(100, &mut buffer).expect("read behind the end"), 0);
+    for (offset, len, expected) in [(1, 3, "irs"), (10, 20, "laTer"), (100, 5, ""), (0, 0, "")] {
+        let mut buffer = b">".to_vec();
+        assert_eq!(file.read_appending(offset, len, &mut buffer).expect("read"), expected.len());
+        assert_eq!(buffer, format!(">{expected}").into_bytes());
+    }
 }
 
 fn cached_reads_return_the_same_bytes<F: FileSystem>(fs: &F) {

@@ -7,7 +7,10 @@
 
 #![allow(unsafe_code, reason = "rustix lacks some of these calls")]
 
+use std::fs::File;
 use std::time::Duration;
+
+use rustix::io::Errno;
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -44,6 +47,16 @@ pub enum Scheduling {
     Normal,
     /// A woken thread lets the running one finish first.
     Batch,
+}
+
+/// Appends at most `len` bytes of the file to `buffer` with one system call, without zeroing their memory first.
+pub fn read_appending(file: &File, offset: u64, len: usize, buffer: &mut Vec<u8>) -> Result<usize, Errno> {
+    buffer.reserve(len);
+    let (filled, _) = rustix::io::pread(file, &mut buffer.spare_capacity_mut()[..len], offset)?;
+    let count = filled.len();
+    // SAFETY: the kernel has initialised this many bytes at the start of the spare capacity.
+    unsafe { buffer.set_len(buffer.len() + count) };
+    Ok(count)
 }
 
 #[cfg(test)]

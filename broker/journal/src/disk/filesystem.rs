@@ -73,6 +73,15 @@ pub trait StoredFile: Send + Sync + 'static {
     }
     /// Fills `buffer` from `offset`. Returns less than its length only at the end of the file.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
+    /// The same as [`StoredFile::read_at`], but appends `len` bytes to `buffer`, which saves zeroing them.
+    /// After an error, `buffer` is unchanged.
+    fn read_appending(&self, offset: u64, len: usize, buffer: &mut Vec<u8>) -> io::Result<usize> {
+        let start = buffer.len();
+        buffer.resize(start + len, 0);
+        let read = self.read_at(offset, &mut buffer[start..]);
+        buffer.truncate(start + read.as_ref().map_or(0, |count| *count));
+        read
+    }
     /// The same as [`StoredFile::read_at`], but returns `None` instead of waiting for the disk. An implementation may
     /// wait nevertheless if it cannot tell whether the data is in memory.
     fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<Option<usize>> {
@@ -361,6 +370,22 @@ impl StoredFile for File {
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
+            }
+        }
+        Ok(filled)
+    }
+
+    fn read_appending(&self, offset: u64, len: usize, buffer: &mut Vec<u8>) -> io::Result<usize> {
+        let mut filled = 0;
+        while filled < len {
+            match holdfast_os::read_appending(self, offset + filled as u64, len - filled, buffer) {
+                Ok(0) => break,
+                Ok(count) => filled += count,
+                Err(Errno::INTR) => {}
+                Err(error) => {
+                    buffer.truncate(buffer.len() - filled);
+                    return Err(error.into());
+                }
             }
         }
         Ok(filled)

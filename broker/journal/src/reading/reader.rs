@@ -94,28 +94,25 @@ impl<F: StoredFile> ReadableSegment<F> {
 
     /// Reads and verifies the payload of a record.
     pub(crate) fn read(&self, location: Location) -> Result<Bytes, ReadError> {
-        let read = self.read_by(location, |offset, buffer| self.file.read_at(offset, buffer).map(Some));
-        read.unwrap_or(Err(ReadError::Damaged { location }))
+        let (len, mut record) = (RECORD_HEADER_BYTES + location.len as usize, Vec::new());
+        match self.file.read_appending(u64::from(location.offset), len, &mut record) {
+            Ok(_) => self.payload_of(location, record),
+            Err(error) => Err(ReadError::Io { location, kind: error.kind() }),
+        }
     }
 
     /// The same as [`Self::read`], but returns `None` instead of waiting for the disk. Also returns `None` if the
     /// record fails to verify, so that [`Self::read`] reads it again.
     fn read_now(&self, location: Location) -> Option<Result<Bytes, ReadError>> {
-        self.read_by(location, |offset, buffer| self.file.read_cached(offset, buffer)).filter(Result::is_ok)
+        let mut record = buffer_of(RECORD_HEADER_BYTES + location.len as usize);
+        let count = self.file.read_cached(u64::from(location.offset), &mut record).ok()??;
+        record.truncate(count);
+        Some(self.payload_of(location, record)).filter(Result::is_ok)
     }
 
-    fn read_by(
-        &self,
-        location: Location,
-        read: impl FnOnce(u64, &mut [u8]) -> io::Result<Option<usize>>,
-    ) -> Option<Result<Bytes, ReadError>> {
-        let mut buffer = buffer_of(RECORD_HEADER_BYTES + location.len as usize);
-        let count = match read(u64::from(location.offset), &mut buffer) {
-            Ok(count) => count?,
-            Err(error) => return Some(Err(ReadError::Io { location, kind: error.kind() })),
-        };
-        let verified = self.verify(location, &buffer[..count]);
-        Some(verified.map(|()| Bytes::from(buffer).slice(RECORD_HEADER_BYTES..)))
+    fn payload_of(&self, location: Location, record: Vec<u8>) -> Result<Bytes, ReadError> {
+        self.verify(location, &record)?;
+        Ok(Bytes::from(record).slice(RECORD_HEADER_BYTES..))
     }
 
     fn read_span(&self, span: &Span<'_>, payloads: &mut VecDeque<Result<Bytes, ReadError>>) {
@@ -123,13 +120,12 @@ impl<F: StoredFile> ReadableSegment<F> {
             payloads.push_back(self.read(*location));
             return;
         }
-        let mut buffer = buffer_of((span.end - span.start) as usize);
-        let Ok(count) = self.file.read_at(span.start, &mut buffer) else {
+        let mut buffer = Vec::<u8>::new();
+        let Ok(count) = self.file.read_appending(span.start, (span.end - span.start) as usize, &mut buffer) else {
             // Read each payload on its own, because one bad block must not affect the neighbouring records.
             payloads.extend(span.locations.iter().map(|location| self.read(*location)));
             return;
         };
-        buffer.truncate(count);
         payloads.extend(span.locations.iter().map(|location| {
             let start = (u64::from(location.offset) - span.start) as usize;
             let end = start + RECORD_HEADER_BYTES + location.len as usize;

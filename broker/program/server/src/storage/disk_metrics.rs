@@ -176,6 +176,12 @@ impl StoredFile for MeasuredFile {
         Ok(count)
     }
 
+    fn read_appending(&self, offset: u64, len: usize, buffer: &mut Vec<u8>) -> io::Result<usize> {
+        let count = self.retries.read(|| self.file.read_appending(offset, len, buffer))?;
+        self.meter.read_bytes.inc_by(count as u64);
+        Ok(count)
+    }
+
     fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         self.file.read_cached(offset, buffer)
     }
