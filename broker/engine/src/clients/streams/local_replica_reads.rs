@@ -77,6 +77,7 @@ impl ReadPlan {
             Isolation::Committed => stream.aborted_in(from..to),
             Isolation::Uncommitted => HiddenBatches::default(),
         };
+        let mut place_on_disk = host.disk_place_finder(group)?;
         // After a trim, the end may lie within the first batch of an open transaction.
         for payload in stream.payloads_from(from).take_while(|payload| payload.first.max(from) < end) {
             // Half, so that the last payload usually fits too, and need not be read twice.
@@ -89,7 +90,7 @@ impl ReadPlan {
                     hidden: hidden(payload.first),
                 });
             }
-            let content = match host.place_on_disk(group, payload.index) {
+            let content = match place_on_disk(payload.index) {
                 Some(location) => Content::OnDisk(location),
                 None => Content::Here(host.payload_now(group, payload.index).ok()?),
             };

@@ -181,6 +181,10 @@ impl Hosts {
         self.host(group).place_on_disk(group, index)
     }
 
+    pub fn disk_place_finder(&self, group: RaftGroupId) -> Option<impl FnMut(u64) -> Option<Location>> {
+        self.host(group).disk_place_finder(group)
+    }
+
     pub fn compacted_log(&self, group: RaftGroupId) -> Option<CompactedLog> {
         self.host(group).compacted_log(group)
     }

@@ -240,6 +240,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         log.cached(index).is_none().then(|| log.location(index)).flatten()
     }
 
+    /// Returns a look-up like [`Host::place_on_disk`] that is faster for many ascending indexes.
+    pub fn disk_place_finder(&self, group: RaftGroupId) -> Option<impl FnMut(u64) -> Option<Location>> {
+        Some(self.running(group)?.log().disk_place_finder())
+    }
+
     pub fn compacted_log(&self, group: RaftGroupId) -> Option<CompactedLog> {
         let log = self.running(group)?.log();
         Some(CompactedLog { up_to: log.prefix().index, kept_bytes: log.body_bytes(), tail_bytes: log.bytes() })

@@ -63,6 +63,22 @@ pub(crate) fn has_bodies(bodies: &Bodies, prefix: u64, indexes: &[u64]) -> bool 
     indexes.iter().take_while(|index| **index <= prefix).all(|index| bodies.seek(*index).is_some())
 }
 
+/// Walking over more indexes than this may take longer than a new search.
+const MAX_WALK: u64 = 128;
+
+/// Returns a look-up for indexes in any order. It goes on from the last index if the next one follows closely, whereas
+/// [`PackedMap::get`] unpacks its block from the start each time.
+pub(crate) fn finder(bodies: &Bodies) -> impl FnMut(u64) -> Option<Location> {
+    let (mut last, mut seeker) = (0u64, None);
+    move |index: u64| {
+        if index <= last || index - last > MAX_WALK {
+            seeker = None;
+        }
+        last = index;
+        seeker.get_or_insert_with(move || Seeker::new(bodies.from(index))).seek(index)
+    }
+}
+
 /// Looks up many ascending indexes in one pass.
 pub(crate) struct Seeker<I: Iterator<Item = PlacedBody>>(Peekable<I>);
 
@@ -75,5 +91,22 @@ impl<I: Iterator<Item = PlacedBody>> Seeker<I> {
     pub fn seek(&mut self, index: u64) -> Option<Location> {
         while self.0.next_if(|body| body.index < index).is_some() {}
         self.0.next_if(|body| body.index == index).map(|body| body.location)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_finder_takes_indexes_in_any_order() {
+        let mut bodies = Bodies::default();
+        for offset in (3..6_000u32).step_by(3) {
+            bodies.insert(PlacedBody { index: u64::from(offset), location: Location { segment: 1, offset, len: 2 } });
+        }
+        let mut find = finder(&bodies);
+        for index in (0..1_000u64).chain([999, 999, 6, 4_500, 4_503, 9_000, 5_997, 0, 3]) {
+            assert_eq!(find(index), bodies.get(&index).map(|body| body.location), "{index}");
+        }
     }
 }

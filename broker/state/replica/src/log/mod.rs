@@ -38,7 +38,7 @@ use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Storage};
 
 use crate::host_inputs_and_outputs::{EntryId, PayloadError};
-use crate::log::body_locations::{Bodies, PlacedBody, Seeker, move_body, total_bytes};
+use crate::log::body_locations::{Bodies, PlacedBody, Seeker, finder, move_body, total_bytes};
 use crate::wire_messages::entry_payload;
 
 /// A compaction adds the places of up to this many payloads to a map together, which is faster than one by one.
@@ -419,6 +419,15 @@ impl<R: EntryReader> GroupLog<R> {
             return self.bodies.get(&index).map(|body| body.location);
         }
         self.location_above(index)
+    }
+
+    /// Returns a look-up for the places of the payloads that are not in memory. It is fastest for ascending indexes.
+    pub fn disk_place_finder(&self) -> impl FnMut(u64) -> Option<Location> {
+        let mut find_body = finder(&self.bodies);
+        move |index: u64| match index <= self.prefix.index {
+            true => find_body(index),
+            false => self.location_above(index).filter(|_| self.cached(index).is_none()),
+        }
     }
 
     /// The places of payloads that were written as bodies, or that the prefix has passed.
