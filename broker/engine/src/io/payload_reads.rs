@@ -43,6 +43,13 @@ impl PayloadReadJob {
     /// Reads the payloads, and waits for the disk. A payload that cannot be read is tried twice.
     pub fn run(self, reader: &impl EntryReader) -> PayloadsRead {
         let locations: Vec<Location> = self.places.iter().map(|(_, location)| *location).collect();
+        // A stream's payloads enter and leave the cache together. Those of a queue are dropped one by one.
+        if self.is_for_stream()
+            && let Some(shared) = reader.read_shared(&locations)
+        {
+            let payloads = locations.into_iter().zip(shared.into_iter().map(Ok)).collect();
+            return PayloadsRead { id: self.id, payloads, lost: None };
+        }
         let (mut payloads, mut lost) = (Vec::with_capacity(locations.len()), None);
         for (read, (index, location)) in reader.read_all(&locations).zip(self.places) {
             let read = read.or_else(|_| reader.read(location));

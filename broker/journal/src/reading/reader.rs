@@ -26,6 +26,12 @@ pub trait EntryReader: Clone + Send + 'static {
     fn read_all<'a>(&'a self, locations: &'a [Location]) -> impl Iterator<Item = Result<Bytes, ReadError>> {
         locations.iter().map(|location| self.read(*location))
     }
+
+    /// Reads all payloads into one buffer, for a caller that drops them at about the same time. Returns `None` if that
+    /// gains nothing, or if any payload fails. The caller then uses [`EntryReader::read_all`].
+    fn read_shared(&self, _locations: &[Location]) -> Option<Vec<Bytes>> {
+        None
+    }
 }
 
 /// `Gone` is a mistake of the caller. All other errors mean that the disk is damaged. The replica that needs the
@@ -49,6 +55,8 @@ const MAX_BYTES_AT_ONCE: u64 = 256 << 10;
 const MAX_COPIED_BYTES: u32 = 32 << 10;
 /// Reads of this size are announced to the kernel; see [`JournalReader::announce`].
 const ANNOUNCED_BYTES: RangeInclusive<u64> = 128 << 10..=4 << 20;
+/// The sizes of a buffer of [`EntryReader::read_shared`]. Any one payload keeps all of it in memory.
+const SHARED_BYTES: RangeInclusive<u64> = 128 << 10..=2 << 20;
 /// The size of each read of [`ReadableSegment::prefetch`].
 const PREFETCH_BYTES: usize = 2 << 20;
 
@@ -261,6 +269,37 @@ impl<F: FileSystem> EntryReader for JournalReader<F> {
             Some(segment) => segment.read_now(location),
             None => Some(Err(ReadError::Gone { location })),
         }
+    }
+
+    fn read_shared(&self, locations: &[Location]) -> Option<Vec<Bytes>> {
+        let (mut spans, mut left) = (Vec::<Span<'_>>::new(), locations);
+        while let Some(span) = Span::first_of(left) {
+            left = &left[span.locations.len()..];
+            spans.push(span);
+        }
+        let bytes: u64 = spans.iter().map(|span| span.end - span.start).sum();
+        let payload_bytes: u64 = locations.iter().map(|location| u64::from(location.len)).sum();
+        // What lies between the payloads stays in memory too, and the caller does not count it.
+        if locations.len() < 2 || !SHARED_BYTES.contains(&bytes) || bytes > payload_bytes + payload_bytes / 8 {
+            return None;
+        }
+        self.announce(locations);
+        self.read_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let mut buffer = Vec::<u8>::with_capacity(bytes as usize);
+        let mut payloads = Vec::with_capacity(locations.len());
+        for span in spans {
+            let (segment, base) = (self.segment(span.locations[0].segment)?, buffer.len());
+            segment.file.read_appending(span.start, (span.end - span.start) as usize, &mut buffer).ok()?;
+            for location in span.locations {
+                let start = base + (u64::from(location.offset) - span.start) as usize;
+                let end = start + RECORD_HEADER_BYTES + location.len as usize;
+                let record = buffer.get(start..end)?;
+                segment.verify(*location, record).inspect_err(|error| self.record_failure(error)).ok()?;
+                payloads.push(start + RECORD_HEADER_BYTES..end);
+            }
+        }
+        let buffer = Bytes::from(buffer);
+        Some(payloads.into_iter().map(|payload| buffer.slice(payload)).collect())
     }
 
     fn read_all<'a>(&'a self, locations: &'a [Location]) -> impl Iterator<Item = Result<Bytes, ReadError>> {

@@ -22,6 +22,7 @@ trait Reads: Send {
     fn clone_boxed(&self) -> Box<dyn Reads>;
     fn one(&self, location: Location) -> Payload;
     fn one_now(&self, location: Location) -> Option<Payload>;
+    fn shared(&self, locations: &[Location]) -> Option<Vec<Bytes>>;
     fn each<'a>(&'a self, locations: &'a [Location]) -> Box<dyn Iterator<Item = Payload> + 'a>;
 }
 
@@ -36,6 +37,10 @@ impl<R: EntryReader> Reads for R {
 
     fn one_now(&self, location: Location) -> Option<Payload> {
         self.read_now(location)
+    }
+
+    fn shared(&self, locations: &[Location]) -> Option<Vec<Bytes>> {
+        self.read_shared(locations)
     }
 
     fn each<'a>(&'a self, locations: &'a [Location]) -> Box<dyn Iterator<Item = Payload> + 'a> {
@@ -56,6 +61,10 @@ impl EntryReader for AnyReader {
 
     fn read_now(&self, location: Location) -> Option<Payload> {
         self.0.one_now(location)
+    }
+
+    fn read_shared(&self, locations: &[Location]) -> Option<Vec<Bytes>> {
+        self.0.shared(locations)
     }
 
     fn read_all<'a>(&'a self, locations: &'a [Location]) -> impl Iterator<Item = Payload> {

@@ -83,3 +83,32 @@ fn reading_many_records_fails_only_for_the_damaged_one() {
         }
     }
 }
+
+#[test]
+fn a_shared_buffer_is_returned_only_if_all_its_records_are_intact() {
+    let root = tempfile::tempdir().expect("a temporary directory");
+    let fs = RealFileSystem::new(root.path()).expect("a file system");
+    let mut config = small_config(1);
+    config.segment_bytes = 128 << 10;
+    let (mut journal, _) = Journal::open(fs.clone(), config).expect("open");
+    let payload = |index: u64| Bytes::from(vec![index as u8; 6_000]);
+    let (mut places, mut expected) = (Vec::<Location>::new(), Vec::<Bytes>::new());
+    for first in (1..60u64).step_by(4) {
+        let entry = |index: u64| Op::Entry { key: test_key(1), index, term: 1, payload: payload(index) };
+        let ops = (first..first + 4).map(entry).collect();
+        let written = journal.write(&Batch { id: BatchId(first), ops }).expect("write");
+        places.extend(written.records.iter().take(3).map(|record| record.location));
+        expected.extend((first..first + 3).map(payload));
+    }
+    assert_eq!(journal.reader().read_shared(&places), Some(expected));
+    for name in fs.list().expect("list").into_iter().filter(|name| name.starts_with("segment")) {
+        let path = root.path().join(name);
+        let mut bytes = std::fs::read(&path).expect("read");
+        if let Some(at) = bytes.windows(100).position(|part| part == [30u8; 100]) {
+            bytes[at + 50] ^= 0x40;
+            std::fs::write(&path, bytes).expect("write");
+        }
+    }
+    assert_eq!(journal.reader().read_shared(&places), None);
+    assert_eq!(journal.reader().take_damaged_files().len(), 1);
+}
