@@ -90,6 +90,8 @@ pub struct Cluster {
     pub stopped: Vec<(usize, usize)>,
     /// Frames that wait for a stopped link, in order.
     waiting: Vec<((usize, usize), Input)>,
+    /// If set, it gets a copy of each frame between members.
+    pub sent_frames: Option<Vec<Bytes>>,
     /// The members' lines, which can have a limited speed.
     pub lines: Lines,
     /// If set, writes and frames take time, and the clock has finer steps.
@@ -183,6 +185,7 @@ impl Cluster {
             rabbitmq_compatibility: Default::default(),
             losses: Vec::new(),
             stopped: Vec::new(),
+            sent_frames: None,
             lines: Lines::default(),
             timing: None,
             stops_in_round: None,
@@ -424,6 +427,9 @@ impl Cluster {
             }
             Output::LinkSend { link, frame } => {
                 let bytes = frame.into_bytes();
+                if let Some(sent) = &mut self.sent_frames {
+                    sent.push(bytes.clone());
+                }
                 let (len, limit) = (bytes.len(), self.largest_body + FRAME_OVERHEAD_BYTES);
                 assert!(len <= limit, "m{at} sends a frame of {len} bytes: the node would drop it");
                 if let Some((to, link)) = self.links.get(&(at, link))

@@ -1,5 +1,5 @@
-//! A scripted engine for the table tests of protocol adapters. Their crates include this file, so no build of the
-//! broker has it.
+//! A scripted engine for the table tests of protocol adapters. Their crates and the fuzz targets include this file, so
+//! no build of the broker has it.
 //!
 //! A row of a table is what happens, the requests that the engine must then get, and what the client must then read.
 //! Calls succeed at once, unless they name something `missing` or `denied`. Publishes wait for a row that resolves them.
@@ -45,9 +45,9 @@ pub struct Engine {
     pub output: Vec<u8>,
     /// Describes each frame in them.
     read: fn(&[u8]) -> Vec<String>,
-    consumer: Option<(ChannelId, u32)>,
+    pub consumer: Option<(ChannelId, u32)>,
     delivered: u64,
-    held: Option<VecDeque<(ChannelId, Reply)>>,
+    pub held: Option<VecDeque<(ChannelId, Reply)>>,
 }
 
 impl Engine {
@@ -63,6 +63,10 @@ impl Engine {
             Box::new(adapter),
             ListenerSettings { default_vhost: "/".into(), ..ListenerSettings::default() },
         );
+        Self::serving(connection, read)
+    }
+
+    pub fn serving(connection: Connection, read: fn(&[u8]) -> Vec<String>) -> Self {
         Self { connection, publishes: Vec::new(), output: Vec::new(), read, consumer: None, delivered: 0, held: None }
     }
 
@@ -126,7 +130,7 @@ impl Engine {
         }
     }
 
-    fn deliver(&mut self, routing_key: ShortStr, properties: BasicProperties, body: Bytes) {
+    pub fn deliver(&mut self, routing_key: ShortStr, properties: BasicProperties, body: Bytes) {
         let (channel, consumer) = self.consumer.expect("a consumer");
         let delivery = Delivery {
             queue: 1,
@@ -276,7 +280,8 @@ fn reply_to(call: Call) -> Reply {
             let queue = if name.is_empty() { ShortStr::from_static("amq.gen-1") } else { name };
             Reply::Declared { queue, messages: 0, consumers: 0 }
         }
-        Call::DeleteQueue { .. } => Reply::Messages(0),
+        Call::DeleteQueue { .. } | Call::PurgeQueue { .. } => Reply::Messages(0),
+        Call::Get { .. } => Reply::Empty,
         Call::Link(LinkCall::Describe(name)) => {
             let facts = QueueAttributes {
                 durable: true,
