@@ -345,7 +345,11 @@ impl Replay {
             group.mark_uncertain();
         }
         if let Some((first, last)) = listed.entries {
-            for index in first..=last {
+            // Across a `Reset`, the range can be far longer than the batch. Its middle is missing without any slots.
+            let (first, records) = (first.max(group.compacted + 1), listed.records as usize);
+            let mut indexes = first..=last;
+            let newest: Vec<u64> = indexes.by_ref().rev().take(records).collect();
+            for index in indexes.take(records).chain(newest.into_iter().rev()) {
                 group.entry(index, LogSlot { term: 0, location: None });
             }
         }

@@ -14,10 +14,15 @@ fn entry(index: u64, text: &str) -> Op {
 /// Writes these operations in one batch. Then damages the records on disk that contain one of the `rotten` texts.
 /// Returns the group as an inspection finds it, the readable contents, and the group as a start finds it.
 fn found_after(ops: Vec<Op>, rotten: &[&str]) -> (RecoveredGroup, Vec<Bytes>, RecoveredGroup) {
+    found_with_next(ops, entry(9, "later"), rotten)
+}
+
+/// `next` is the following batch, which proves that the damaged one was durable.
+fn found_with_next(ops: Vec<Op>, next: Op, rotten: &[&str]) -> (RecoveredGroup, Vec<Bytes>, RecoveredGroup) {
     let root = tempfile::tempdir().expect("a temporary directory");
     let fs = RealFileSystem::new(root.path()).expect("a file system");
     let (mut journal, _) = Journal::open(fs.clone(), small_config(1)).expect("open");
-    for (id, ops) in [(1, ops), (2, vec![entry(9, "later")])] {
+    for (id, ops) in [(1, ops), (2, vec![next])] {
         journal.write(&Batch { id: BatchId(id), ops }).expect("write");
     }
     drop(journal);
@@ -59,6 +64,20 @@ fn an_entry_replaced_by_a_damaged_one_does_not_come_back() {
     let ops = (1..=8).map(|index| entry(index, "old")).chain((5..=8).map(|index| entry(index, "new"))).collect();
     let (looked, ..) = found_after(ops, &["<new 5>", "<new 6>", "<new 7>", "<new 8>"]);
     assert_eq!(indexes(&looked), [9]);
+}
+
+#[test]
+fn a_damaged_batch_with_a_snapshot_needs_no_memory_for_the_skipped_entries() {
+    const INDEX: u64 = 5_000_000;
+    let key = test_key(1);
+    let snapshot = Op::Checkpoint { key, index: INDEX, term: 1, conf: Bytes::new(), machine: Bytes::new() };
+    let ops = vec![entry(1, "old"), snapshot, Op::Reset { key, index: INDEX, term: 1 }, entry(INDEX + 1, "new")];
+    let allocated = allocation_counter::measure(|| {
+        let (_, _, started) = found_with_next(ops, entry(INDEX + 2, "later"), &["<old 1>"]);
+        assert_eq!(indexes(&started), [INDEX + 2]);
+        assert_eq!(started.corruption.expect("it is damaged").missing, [1..=INDEX + 1]);
+    });
+    assert!(allocated.bytes_max < 16 << 20, "{allocated:?}");
 }
 
 #[test]
