@@ -20,7 +20,7 @@
 use crate::disk::filesystem::StoredFile;
 use crate::format::checksum::{Summed, crc_around};
 use crate::format::integer_encoding::{Cursor, put_varint};
-use crate::format::record::{Kind, RECORD_HEADER_BYTES, Record};
+use crate::format::record::{Kind, MAX_INDEX, RECORD_HEADER_BYTES, Record};
 use crate::format::segment::SealedSegment;
 use crate::types::{Incarnation, Location, RaftGroupKey};
 use bytes::Bytes;
@@ -217,7 +217,7 @@ impl FooterRecords {
             self.groups.push((key, Previous { number, index: 0, term: 0 }));
         }
         let (key, previous) = self.groups.get_mut(usize::try_from(number).ok()?)?;
-        let index = unzigzag(previous.index, cursor.varint()?);
+        let index = Some(unzigzag(previous.index, cursor.varint()?)).filter(|index| *index <= MAX_INDEX)?;
         let term = unzigzag(previous.term, cursor.varint()?);
         let offset = self.next_offset.wrapping_add(u32::try_from(cursor.varint()?).ok()?);
         let len = u32::try_from(cursor.varint()?).ok()?;
@@ -254,7 +254,7 @@ mod tests {
     use super::*;
     use crate::compact_index_collections::range_set::RangeSet;
     use crate::disk::filesystem::{FileSystem, RealFileSystem};
-    use crate::format::record::indexes_record;
+    use crate::format::record::{RecordHeader, indexes_record};
 
     fn records() -> Vec<(Record, Location)> {
         let mut all = Vec::new();
@@ -298,6 +298,18 @@ mod tests {
         assert_eq!((footer.content_bytes, footer.content_crc), (512, crc32c::crc32c(&[1; 512])));
         assert_eq!(footer.records().collect::<Vec<_>>(), all);
         assert!(bytes < all.len() * 16, "{bytes} bytes for {} records", all.len());
+    }
+
+    #[test]
+    fn a_record_with_an_impossible_index_does_not_decode() {
+        for (index, decodes) in [(MAX_INDEX, true), (u64::MAX, false)] {
+            let (record, location) = records().remove(0);
+            let (record, mut builder, mut header) = (Record { index, ..record }, FooterBuilder::default(), Vec::new());
+            builder.record(&record, location);
+            record.encode_header(1, 0, &mut header);
+            assert_eq!(builder.records(9).next().is_some(), decodes);
+            assert_eq!(RecordHeader::decode(&header, 1, 0).is_some(), decodes);
+        }
     }
 
     #[test]

@@ -16,13 +16,15 @@
 use crate::compact_index_collections::range_set::RangeSet;
 use crate::format::checksum::{Summed, crc_around};
 use crate::format::integer_encoding::{Cursor, put_indexes, put_varint};
-use crate::format::segment::Stamp;
+use crate::format::segment::{SEQUENCES, Stamp};
 use crate::types::{Corruption, HardState, Incarnation, RaftGroupKey};
 use bytes::Bytes;
 
 pub(crate) const RECORD_HEADER_BYTES: usize = 56;
 pub(crate) const BATCH_HEADER_BYTES: usize = 48;
 pub(crate) const LISTED_GROUP_BYTES: usize = 72;
+/// No log gets so long. A record with a higher index is damaged, even if its checksum is right.
+pub(crate) const MAX_INDEX: u64 = 1 << 63;
 const RECORD_MAGIC: u16 = 0x4648;
 const RECORD_VERSION: u8 = 2;
 const BATCH_MAGIC: u32 = 0x5442_4648;
@@ -123,7 +125,7 @@ impl RecordHeader {
         Some(Self {
             kind,
             key: RaftGroupKey { group, incarnation: Incarnation { counter, nonce } },
-            index: cursor.u64()?,
+            index: cursor.u64().filter(|index| *index <= MAX_INDEX)?,
             term: cursor.u64()?,
             len,
             offset,
@@ -305,7 +307,16 @@ impl BatchHeader {
             return None;
         }
         let groups = (0..groups).map(|_| ListedGroup::decode(&mut cursor)).collect::<Option<_>>()?;
-        Some(Self { groups, ..header })
+        Some(Self { groups, ..header }).filter(Self::is_possible)
+    }
+
+    /// Recovery computes with these numbers, so a right checksum is not enough.
+    fn is_possible(&self) -> bool {
+        let is_possible = |listed: &ListedGroup| {
+            listed.records <= self.records
+                && listed.entries.is_none_or(|(first, last)| first <= last && last <= MAX_INDEX)
+        };
+        SEQUENCES.contains(&self.sequence) && self.groups.iter().all(is_possible)
     }
 }
 

@@ -6,6 +6,7 @@
 use crate::format::checksum::crc_around;
 use crate::format::integer_encoding::Cursor;
 use crate::types::JournalError;
+use std::ops::Range;
 
 const MAGIC: [u8; 8] = *b"HFSEGMNT";
 const VERSION: u16 = 2;
@@ -15,6 +16,8 @@ const STAMPED_VERSION: u16 = 3;
 const REUSED: u16 = 1;
 const FIXED_BYTES: usize = 56;
 const LISTED_BYTES: usize = 40;
+/// The sequence numbers that batches can have. A header with another one is damaged, even if its checksum is right.
+pub(crate) const SEQUENCES: Range<u64> = 1..1 << 63;
 
 pub(crate) fn segment_name(number: u32) -> String {
     format!("segment-{number:010}.log")
@@ -167,6 +170,9 @@ impl SegmentHeader {
         }
         let stamp = if version == VERSION { Stamp::NONE } else { Stamp::of(number) };
         let header = Self { number, block_bytes, epoch, first_sequence, file_bytes, older, stamp, is_reused };
-        block_bytes.is_power_of_two().then_some(header)
+        let mut firsts = header.older.iter().map(|sealed| sealed.first_sequence).chain([first_sequence]);
+        let is_possible = firsts.all(|first| SEQUENCES.contains(&first))
+            && header.older.iter().all(|sealed| sealed.last_sequence < SEQUENCES.end);
+        (is_possible && block_bytes.is_power_of_two()).then_some(header)
     }
 }

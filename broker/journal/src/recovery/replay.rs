@@ -62,7 +62,8 @@ impl ReplayGroup {
     fn mark_uncertain(&mut self) {
         let commit = self.hard_state.map_or(0, |state| state.commit);
         let known = commit.max(self.mark.as_ref().map_or(0, |mark| mark.index)).max(self.compacted);
-        let first = self.doubtful.map_or(known + 1, |(first, _)| first.min(known + 1));
+        let next = known.saturating_add(1);
+        let first = self.doubtful.map_or(next, |(first, _)| first.min(next));
         self.doubtful = self.log.last().filter(|last| first <= *last).map(|last| (first, last));
     }
 

@@ -81,6 +81,20 @@ fn a_damaged_batch_with_a_snapshot_needs_no_memory_for_the_skipped_entries() {
 }
 
 #[test]
+fn damage_after_the_highest_commit_index_does_not_overflow() {
+    let root = tempfile::tempdir().expect("a temporary directory");
+    let fs = RealFileSystem::new(root.path()).expect("a file system");
+    let (mut journal, _) = Journal::open(fs.clone(), small_config(1)).expect("open");
+    for op in [Op::HardState { key: test_key(1), term: 1, vote: 0, commit: u64::MAX }, entry(1, "later")] {
+        journal.write(&Batch { id: BatchId(1), ops: vec![op] }).expect("write");
+    }
+    drop(journal);
+    let segment = fs.list().expect("list").into_iter().find(|name| name.starts_with("segment")).expect("a segment");
+    fs.open(&segment).and_then(|file| file.set_len(4096)).expect("truncate");
+    assert!(Journal::open(fs, small_config(3)).expect("open").1.groups[0].corruption.is_some());
+}
+
+#[test]
 fn reading_many_records_fails_only_for_the_damaged_one() {
     let root = tempfile::tempdir().expect("a temporary directory");
     let fs = RealFileSystem::new(root.path()).expect("a file system");
