@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use holdfast_engine::Protocol as Listener;
+use holdfast_kafka::messages::DescribeGroupsRequest;
+use holdfast_kafka::supported_apis::{Request, Response};
 use holdfast_machines::time::Duration;
 
+use crate::protocols::kafka_seeds::{self, AssignedIds};
 use crate::protocols::{Amqp1, Amqp091, Kafka, Mqtt, OpenWire, Protocol, Stomp};
 use crate::script::{Step, steps};
+use crate::test_cluster::kafka::KafkaClient;
 use crate::test_cluster::{Cluster, listeners};
 
 const PASSWORD: &str = "guest";
@@ -32,8 +36,28 @@ const KINDS: [ClientKind; 6] = [
     kind::<OpenWire>(Some(Listener::OpenWire)),
 ];
 
+/// The member is deterministic, so a first run shows which ids it will assign.
+fn assigned_ids() -> AssignedIds {
+    let (mut producer, mut member) = (None, None);
+    for seed in Kafka::seeds(PASSWORD) {
+        let cluster = &mut play(&seed);
+        let client = KafkaClient::connect(cluster, 0);
+        let groups = DescribeGroupsRequest { groups: ["g".into()].into(), with_operations: false };
+        for request in [Request::ListTransactions(Default::default()), Request::DescribeGroups(groups)] {
+            match client.call(cluster, &request) {
+                Some(Response::ListTransactions(it)) => {
+                    producer = producer.or(it.transactions.first().map(|it| it.producer))
+                }
+                Some(Response::DescribeGroups(mut it)) => member = member.or(it.groups[0].members.pop()),
+                other => panic!("{other:?} is no response to {request:?}"),
+            }
+        }
+    }
+    AssignedIds { producer: producer.expect("a seed has a producer"), member: member.expect("a seed joins").member }
+}
+
 pub fn kafka_seeds() -> Vec<Vec<u8>> {
-    let seeds = Kafka::seeds(PASSWORD);
+    let seeds = kafka_seeds::all(PASSWORD, &assigned_ids());
     assert!(play(&seeds[0]).member(0).metrics().published > 0, "the first seed publishes nothing");
     seeds
 }
@@ -61,7 +85,7 @@ pub fn play(input: &[u8]) -> Cluster {
 }
 
 pub fn play_in(cluster: &mut Cluster, input: &[u8]) {
-    let (mut clients, mut selected) = (BTreeMap::new(), 0);
+    let (mut clients, mut selected, mut wait_ms) = (BTreeMap::new(), 0, 3500);
     for (step, data) in steps(input) {
         if let (Step::Connect, [number, ..]) = (step, data) {
             selected = usize::from(*number);
@@ -75,6 +99,7 @@ pub fn play_in(cluster: &mut Cluster, input: &[u8]) {
             _ if client.is_closed(cluster) => continue,
             Step::Frame => client.send_bytes(cluster, (kind.repaired)(data).into()),
             Step::Raw => client.send_bytes(cluster, data.to_vec().into()),
+            Step::Wait => cluster.run(Duration::from_millis(std::mem::take(&mut wait_ms))),
             _ => {}
         }
         cluster.run(Duration::from_millis(10));

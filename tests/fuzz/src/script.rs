@@ -14,7 +14,7 @@ pub enum Step {
     Raw,
     /// With a member, the data selects the client. A session uses WebSocket if this is its first step.
     Connect,
-    /// The steps from here on are events of the scripted engine. A member lets time pass instead.
+    /// The steps from here to `ToggleAlarm` are events of the scripted engine. A member ignores them.
     Confirm,
     Reject,
     NoRoute,
@@ -27,12 +27,28 @@ pub enum Step {
     /// Calls wait for their replies from now on. If they do already, the oldest gets its reply.
     Respond,
     ToggleAlarm,
+    /// The first such step lets a member run for some seconds.
+    Wait,
 }
 
 impl Step {
-    const ALL: [Step; 12] = {
+    const ALL: [Step; 13] = {
         use Step::*;
-        [Frame, Raw, Connect, Confirm, Reject, NoRoute, Echo, Deliver, Drained, QueueDeleted, Respond, ToggleAlarm]
+        [
+            Frame,
+            Raw,
+            Connect,
+            Confirm,
+            Reject,
+            NoRoute,
+            Echo,
+            Deliver,
+            Drained,
+            QueueDeleted,
+            Respond,
+            ToggleAlarm,
+            Wait,
+        ]
     };
 
     pub fn with(self, data: impl AsRef<[u8]>) -> Vec<u8> {

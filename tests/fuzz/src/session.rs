@@ -103,6 +103,7 @@ impl Session {
                 Some(calls) => calls.front().and(Some(Act::Respond)),
             },
             Step::ToggleAlarm => Some(Act::Alarm((!engine.connection.is_blocked()).then_some("disk"))),
+            Step::Wait => None,
         }
     }
 

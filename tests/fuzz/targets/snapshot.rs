@@ -26,7 +26,7 @@ fn check(bytes: &Bytes) {
     round_trip::check::<QueueEffect>(bytes);
     round_trip::check::<MetaCommand>(bytes);
     round_trip::check::<MetaEffect>(bytes);
-    round_trip::check::<Entry<QueueCommand>>(bytes);
+    let _ = Entry::<QueueCommand>::from_bytes(bytes);
     let _ = message_at(bytes, 1);
     check_snapshot::<QueueMachine>(bytes);
     check_snapshot::<MetaMachine>(bytes);

@@ -44,7 +44,7 @@ impl Protocol for Kafka {
     }
 
     fn seeds(password: &str) -> Vec<Vec<u8>> {
-        kafka_seeds::all(password)
+        kafka_seeds::all(password, &Default::default())
     }
 }
 

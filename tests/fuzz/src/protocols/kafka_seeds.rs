@@ -20,8 +20,20 @@ macro_rules! request {
     }};
 }
 
+/// What the broker chooses in these conversations.
+pub struct AssignedIds {
+    pub producer: i64,
+    pub member: String,
+}
+
+impl Default for AssignedIds {
+    fn default() -> Self {
+        Self { producer: 0, member: "unknown".into() }
+    }
+}
+
 /// Each conversation in the newest versions, and in the oldest.
-pub fn all(password: &str) -> Vec<Vec<u8>> {
+pub fn all(password: &str, ids: &AssignedIds) -> Vec<Vec<u8>> {
     let login = vec![
         request!(ApiVersions { software: "s".into(), software_version: "1".into() }),
         request!(SaslHandshake { mechanism: "PLAIN".into() }),
@@ -34,14 +46,23 @@ pub fn all(password: &str) -> Vec<Vec<u8>> {
     let configs = [("retention.ms".into(), Some("900000".into()))].into();
     let topic = NewTopic { name: "t".into(), partitions: 1, replicas: -1, configs, ..Default::default() };
     let create = request!(CreateTopics { topics: vec![topic], timeout_ms: 5000 });
-    let with_topic = [records(), classic_group(), consumer_group(), transaction(), administration(), access()]
-        .map(|rest| [vec![create.clone()], rest].concat());
+    let with_topic = [
+        records(),
+        classic_group(&ids.member),
+        consumer_group(),
+        transaction(ids.producer),
+        administration(),
+        access(),
+    ]
+    .map(|rest| [vec![create.clone()], rest].concat());
     let conversations = with_topic.into_iter().chain([login, scram]);
     conversations.flat_map(|it| [it.iter().flat_map(newest).collect(), it.iter().flat_map(oldest).collect()]).collect()
 }
 
 fn newest(request: &Request) -> Vec<u8> {
-    Step::Frame.with(request.encode(&request.header(1)))
+    // A new group waits for more members.
+    let pause = if matches!(request, Request::JoinGroup(_)) { Step::Wait.alone() } else { Vec::new() };
+    [Step::Frame.with(request.encode(&request.header(1))), pause].concat()
 }
 
 fn oldest(request: &Request) -> Vec<u8> {
@@ -80,7 +101,7 @@ fn records() -> Vec<Request> {
     Compression::ALL.into_iter().map(|it| produce(None, batch(it))).chain(reads).collect()
 }
 
-fn classic_group() -> Vec<Request> {
+fn classic_group(member: &str) -> Vec<Request> {
     let protocols = vec![Protocol { name: "range".into(), metadata: "\0\0\0\0\0\x01\0\x01t\0\0\0\0".into() }];
     let wanted = WantedOffsets { group: "g".into(), ..Default::default() };
     vec![
@@ -91,17 +112,22 @@ fn classic_group() -> Vec<Request> {
         request!(JoinGroup {
             group: "g".into(),
             session_ms: 9000,
-            rebalance_ms: 1,
+            rebalance_ms: 9000,
             instance: Some("i".into()),
             protocol_type: "consumer".into(),
             protocols: protocols
         }),
-        request!(SyncGroup { group: "g".into(), generation: 1, assignments: [("m".into(), "a".into())].into() }),
-        request!(Heartbeat { group: "g".into(), generation: 1 }),
+        request!(SyncGroup {
+            group: "g".into(),
+            generation: 1,
+            member: member.into(),
+            assignments: [(member.into(), "a".into())].into()
+        }),
+        request!(Heartbeat { group: "g".into(), generation: 1, member: member.into() }),
         request!(DescribeGroups { groups: ["g".into()].into() }),
         request!(LeaveGroup {
             group: "g".into(),
-            members: vec![Leaving { instance: Some("i".into()), ..Default::default() }]
+            members: vec![Leaving { member: member.into(), instance: Some("i".into()), ..Default::default() }]
         }),
     ]
 }
@@ -128,31 +154,28 @@ fn consumer_group() -> Vec<Request> {
     ]
 }
 
-/// The first producer id of the test cluster, which is deterministic.
-const PRODUCER: i64 = 0;
-
-fn transaction() -> Vec<Request> {
+fn transaction(producer: i64) -> Vec<Request> {
     // Sets the transactional bit, the producer, and its epoch and sequence.
     let mut batch = batch(Compression::None);
     batch[22] = 16;
-    batch[43..51].copy_from_slice(&PRODUCER.to_be_bytes());
+    batch[43..51].copy_from_slice(&producer.to_be_bytes());
     batch[51..57].fill(0);
-    let marker = WantedMarker { producer: PRODUCER, topics: of_topic(0), ..Default::default() };
+    let marker = WantedMarker { producer, topics: of_topic(0), ..Default::default() };
     vec![
         request!(InitProducerId { transactional_id: Some("x".into()), timeout_ms: 9000 }),
-        request!(AddPartitionsToTxn { id: "x".into(), producer: PRODUCER, topics: of_topic(0) }),
+        request!(AddPartitionsToTxn { id: "x".into(), producer: producer, topics: of_topic(0) }),
         produce(Some("x".into()), batch),
-        request!(AddOffsetsToTxn { id: "x".into(), producer: PRODUCER, group: "g".into() }),
+        request!(AddOffsetsToTxn { id: "x".into(), producer: producer, group: "g".into() }),
         request!(TxnOffsetCommit {
             id: "x".into(),
-            producer: PRODUCER,
+            producer: producer,
             group: "g".into(),
             topics: of_topic(ToCommitInTxn::default())
         }),
         request!(DescribeProducers { topics: of_topic(0) }),
         request!(DescribeTransactions { ids: ["x".into()].into() }),
         request!(ListTransactions { pattern: Some("x*".into()) }),
-        request!(EndTxn { id: "x".into(), producer: PRODUCER, commits: true }),
+        request!(EndTxn { id: "x".into(), producer: producer, commits: true }),
         request!(WriteTxnMarkers { markers: vec![marker] }),
         fetch(),
     ]

@@ -3,7 +3,7 @@
 mod amqp091;
 mod amqp1;
 mod kafka;
-mod kafka_seeds;
+pub mod kafka_seeds;
 mod mqtt;
 mod openwire;
 mod stomp;

@@ -101,13 +101,22 @@ impl FileSystem for Files {
     }
 }
 
+/// These files are not sparse, so their size needs a limit.
+fn resize(contents: &mut Vec<u8>, len: usize) -> io::Result<()> {
+    if len > 256 << 20 {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    contents.resize(len, 0);
+    Ok(())
+}
+
 impl StoredFile for File {
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.1.change()?;
         self.1.written_bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
         let (mut contents, end) = (self.0.lock().unwrap(), offset as usize + data.len());
         let len = contents.len().max(end);
-        contents.resize(len, 0);
+        resize(&mut contents, len)?;
         contents[offset as usize..end].copy_from_slice(data);
         Ok(())
     }
@@ -122,8 +131,7 @@ impl StoredFile for File {
 
     fn set_len(&self, size_bytes: u64) -> io::Result<()> {
         self.1.change()?;
-        self.0.lock().unwrap().resize(size_bytes as usize, 0);
-        Ok(())
+        resize(&mut self.0.lock().unwrap(), size_bytes as usize)
     }
 
     fn sync_data(&self) -> io::Result<()> {
