@@ -19,7 +19,7 @@ const UNAVAILABLE_AFTER: Duration = Duration::from_secs(2);
 const MIN_COMMANDS: u64 = 32;
 const MAX_COMMANDS: u64 = 1 << 16;
 /// It grows while the latency is below this range, in percent of that with the smallest window, and shrinks above it.
-const LATENCY_PERCENT: Range<u32> = 120..140;
+const LATENCY_PERCENT: Range<u32> = 105..120;
 
 /// Keeps the backlog of an overloaded group short.
 #[derive(Default)]
@@ -88,9 +88,10 @@ impl LatencyWindow {
         }
     }
 
-    /// The window stays above the consumers' `prefetch`, so that publishers can always keep them busy.
+    /// The window stays above a quarter of the consumers' `prefetch`, so that publishers keep them busy. A window turns
+    /// over several times while a delivery is handled and its acknowledgement is stored.
     pub(super) fn tick(&mut self, prefetch: u64) {
-        let min = prefetch.saturating_add(MIN_COMMANDS).min(MAX_COMMANDS);
+        let min = (prefetch / 4 + MIN_COMMANDS).min(MAX_COMMANDS);
         if let Some(latency) = std::mem::take(&mut self.total).checked_div(std::mem::take(&mut self.samples)) {
             let base = self.base.get_or_insert(latency);
             *base = if self.size <= min { (*base + latency) / 2 } else { latency.min(*base) };

@@ -121,7 +121,7 @@ impl Consumers {
             let acks = if self.consumes_from(group) { acks_under_way(sequence) } else { 0 };
             if acks > 0
                 && let Some(totals) = self.totals(group, connections)
-                && acks >= totals.prefetch.div_ceil(2)
+                && acks >= totals.prefetch.div_ceil(4)
             {
                 let new = Observation { since: cx.now, delivered_before: totals.delivered, samples: 0, waits: 0 };
                 self.ack_waits.observations.entry(group).or_insert(new).waits += 1;
