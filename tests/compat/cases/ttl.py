@@ -89,6 +89,8 @@ CASES: Cases = {
         queue(x_message_ttl=20, x_dead_letter_exchange="", x_dead_letter_routing_key="d"),
         put("q", "m"),
         Until("q", 0),
+        # On its way between the queues, the message is in neither count.
+        Quiet(1),
         Until("d", 0),
         Until("q", 0),
         get(),
