@@ -178,7 +178,7 @@ fn a_publisher_that_leaves_an_overloaded_queue_keeps_to_its_window_until_all_is_
         flood.run(SECOND / 50);
     }
     send(&mut flood, 1_000);
-    flood.publisher.drop_connection(&mut flood.cluster);
+    flood.publisher.break_connection(&mut flood.cluster);
     for second in 1..=25 {
         flood.run(SECOND);
         let backlog = flood.cluster.member(0).counters().published - flood.stored();

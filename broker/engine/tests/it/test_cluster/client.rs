@@ -272,6 +272,13 @@ impl Client {
         cluster.settle();
     }
 
+    /// As the server does with a broken socket, this passes on the unread bytes in spite of a pause.
+    pub fn break_connection(&mut self, cluster: &mut Cluster) {
+        let unread = cluster.unread.remove(&(self.at, self.conn)).unwrap_or_default();
+        cluster.inputs.extend(unread.into_iter().map(|bytes| (self.at, Input::ClientBytes { conn: self.conn, bytes })));
+        self.drop_connection(cluster);
+    }
+
     pub fn is_closed(&self, cluster: &Cluster) -> bool {
         cluster.closed.contains_key(&(self.at, self.conn))
     }
