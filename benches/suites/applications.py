@@ -275,7 +275,7 @@ def comparing(given: Given, folder: Path) -> Iterator[Measure]:
             (folder / Peer.RABBITMQ).mkdir()
             rabbitmq = ending.enter_context(clusters.rabbitmq(folder / Peer.RABBITMQ))
             rabbitmq.pause()
-            others = [Broker(QUORUM, rabbitmq), Broker(CLASSIC, rabbitmq, "classic")]
+            others = [Broker(f"RabbitMQ {kind}", rabbitmq, kind) for kind in given.queue_types]
 
         def measure(part: str, own: Path) -> None:
             # Holdfast remembers a slow member, so each part gets a new cluster.
@@ -301,6 +301,7 @@ OPTIONS = [
     Option("rounds", 3, "also ROUNDS"),
     Option("backlog", 150_000, "messages for the consumer without the flood"),
     Option("message-mib", 64, "in the part large"),
+    Option("queue-types", "quorum,classic", "of RabbitMQ", lambda text: [one_of(it, "quorum", "classic") for it in text.split(",")]),
     Option("peers", Peer.RABBITMQ, "or none; also PEERS", lambda text: [one_of(it, *Peer, "none") for it in text.replace(",", " ").split()]),
 ]
 SUITE = Suite(__doc__, {name: part.__doc__ or "" for name, part in PARTS.items()}, OPTIONS, comparing, check)
