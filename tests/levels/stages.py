@@ -9,7 +9,7 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
@@ -34,6 +34,12 @@ class Stage:
     kind: Kind = Kind.TEST
     # It runs beside the later stages, with the lowest priority. Its output is shown only if it fails.
     in_background: bool = False
+
+    def log_in(self, folder: Path) -> Path:
+        return folder / (re.sub(r"\W+", "-", self.command).strip("-") + ".log")
+
+    def result_in(self, folder: Path) -> Path:
+        return self.log_in(folder).with_suffix(".json")
 
 
 def fingerprint(checkout: Path) -> str:
@@ -65,18 +71,24 @@ def execute(stage: Stage, log: Path) -> Result:
 
 def result_of(stage: Stage, folder: Path) -> Result:
     """Runs the stage, unless `folder` has its result."""
-    log = folder / (re.sub(r"\W+", "-", stage.command).strip("-") + ".log")
-    kept = log.with_suffix(".json")
+    kept = stage.result_in(folder)
     if kept.exists():
         print(f"==== passed earlier: {stage.command}", flush=True)
         return Result(**json.loads(kept.read_text()))
     print(f"\n==== {stage.command}{' &' * stage.in_background}\n", end="", flush=True)
-    result = execute(stage, log)
+    result = execute(stage, stage.log_in(folder))
     if stage.kind is Kind.TEST and result.is_complete:
         partial = kept.with_suffix(".new")
         partial.write_text(json.dumps(dataclasses.asdict(result)))
         partial.rename(kept)
     return result
+
+
+def without_results(stages: Iterable[Stage], folder: Path) -> Iterator[Stage]:
+    """Deletes each stage's earlier result, so that it runs again."""
+    for stage in stages:
+        stage.result_in(folder).unlink(missing_ok=True)
+        yield stage
 
 
 def run(stages: Iterable[Stage], folder: Path) -> list[Result]:

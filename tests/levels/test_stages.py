@@ -37,6 +37,28 @@ def test_a_resumed_run_repeats_all_but_the_tests_that_passed(tmp_path: Path, mon
     assert (tmp_path / "ran").read_text().split() == ["setup", "fails", "passes", "skips", "setup", "fails", "skips"]
 
 
+PLAN = """
+from stages import Stage
+INTRODUCTIONS = {}
+LEVELS = {"test-all": lambda: [Stage(f"echo {it} >>ran; test ! -e {it}-fails") for it in ("one", "two")]}
+"""
+
+
+def test_after_a_fix_only_the_named_stages_run_again(tmp_path: Path) -> None:
+    copy = shutil.copytree(ROOT / "tests/levels", tmp_path / "tests/levels")
+    (copy / "plan.py").write_text(PLAN)
+    (tmp_path / "target/reports/test-all/earlier").mkdir(parents=True)
+
+    def run(*flags: str) -> int:
+        return subprocess.call([sys.executable, copy / "run", "test-all", "--resume=earlier", *flags])
+
+    assert run() == run() == 0
+    (tmp_path / "two-fails").touch()
+    assert run("--stages=two") == run() == 1
+    assert (tmp_path / "ran").read_text().split() == ["one", "two", "two", "two"]
+    assert (run("--stages=three"), run("--stages=("), run("--resume=unknown", "--stages=one")) == (1, 2, 1)
+
+
 def test_nothing_runs_after_a_required_stage_has_failed(tmp_path: Path) -> None:
     assert [it.failed for it in stages.run([Stage("false", Kind.REQUIRED), Stage("true")], tmp_path)] == [1]
 
