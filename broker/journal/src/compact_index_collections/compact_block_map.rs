@@ -54,7 +54,8 @@ impl<V: Copy> BlockMap<V> {
     pub(crate) fn extend(&mut self, all: impl Iterator<Item = (u64, V)>) {
         let mut all = all.peekable();
         while let Some(block) = all.peek().map(|(index, _)| index / BLOCK) {
-            let slots = self.blocks.entry(block).or_insert_with(|| Vec::with_capacity(BLOCK as usize));
+            let capacity = all.size_hint().0.min(BLOCK as usize).next_power_of_two();
+            let slots = self.blocks.entry(block).or_insert_with(|| Vec::with_capacity(capacity));
             while let Some((index, value)) = all.next_if(|(index, _)| index / BLOCK == block) {
                 debug_assert!(slots.last().is_none_or(|(last, _)| u64::from(*last) < index % BLOCK));
                 slots.push(((index % BLOCK) as u8, value));
@@ -73,10 +74,15 @@ impl<V: Copy> BlockMap<V> {
         })
     }
 
-    pub(crate) fn get_mut(&mut self, index: u64) -> Option<&mut V> {
-        let slots = self.blocks.get_mut(&(index / BLOCK))?;
-        let at = slots.binary_search_by_key(&((index % BLOCK) as u8), |slot| slot.0).ok()?;
-        Some(&mut slots[at].1)
+    /// Changes the values of `first..=last`, which must not be empty.
+    pub(crate) fn update(&mut self, first: u64, last: u64, change: impl Fn(&mut V)) {
+        for (block, slots) in self.blocks.range_mut(first / BLOCK..=last / BLOCK) {
+            for (low, value) in slots {
+                if (first..=last).contains(&index_of(*block, *low)) {
+                    change(value);
+                }
+            }
+        }
     }
 
     pub(crate) fn contains(&self, index: u64) -> bool {
@@ -84,8 +90,12 @@ impl<V: Copy> BlockMap<V> {
         slots.is_some_and(|slots| slots.binary_search_by_key(&((index % BLOCK) as u8), |slot| slot.0).is_ok())
     }
 
-    pub(crate) fn remove(&mut self, index: u64) {
-        self.retain_in_block(index / BLOCK, |found| found != index);
+    /// Removes the indexes of `start..end`.
+    pub(crate) fn remove(&mut self, start: u64, end: u64) {
+        let blocks: Vec<u64> = self.blocks.range(start / BLOCK..=end / BLOCK).map(|(block, _)| *block).collect();
+        for block in blocks {
+            self.retain_in_block(block, |index| !(start..end).contains(&index));
+        }
     }
 
     pub(crate) fn truncate(&mut self, index: u64) {
@@ -161,8 +171,9 @@ mod tests {
                     plain.insert(index, step);
                 }
                 (10, _) => {
-                    ours.remove(index);
-                    plain.remove(&index);
+                    let end = index + if step % 50 == 0 { 600 } else { 1 };
+                    ours.remove(index, end);
+                    plain.extract_if(index..end, |_, _| true).for_each(drop);
                 }
                 (11, 0..=5) => {
                     ours.truncate(index);
@@ -183,7 +194,11 @@ mod tests {
                     ours.keep_up_to(index, &listed);
                     plain.retain(|found, _| *found > index || listed.contains(*found));
                 }
-                _ => assert_eq!(ours.get_mut(index).copied(), plain.get(&index).copied()),
+                (15, 0..=5) => {
+                    ours.update(index, index + 300, |value| *value = step);
+                    plain.range_mut(index..=index + 300).for_each(|(_, value)| *value = step);
+                }
+                _ => assert_eq!(ours.contains(index), plain.contains_key(&index)),
             }
             assert_eq!((ours.len(), ours.last()), (plain.len() as u64, plain.keys().last().copied()));
         }

@@ -40,8 +40,12 @@ impl RangeSet {
     }
 
     pub(crate) fn union(&self, other: &Self) -> Self {
-        let mut all = [&self.0[..], &other.0[..]].concat();
         // Fast, because both halves are sorted.
+        Self::of_ranges([&self.0[..], &other.0[..]].concat())
+    }
+
+    /// The ranges have excluded ends. They may be in any order, and overlap.
+    pub(crate) fn of_ranges(mut all: Vec<(u64, u64)>) -> Self {
         all.sort();
         let mut union = Self::default();
         for (start, end) in all {
@@ -73,10 +77,6 @@ impl RangeSet {
         let mut range = Self::default();
         range.push(start, end);
         range
-    }
-
-    pub(crate) fn len(&self) -> u64 {
-        self.0.iter().map(|(start, end)| end - start).sum()
     }
 
     fn run_from(&self, index: u64) -> Option<(u64, u64)> {
@@ -115,9 +115,16 @@ impl RangeSet {
         })
     }
 
-    /// The indexes above `index`.
-    pub(crate) fn above(&self, index: u64) -> impl Iterator<Item = u64> + '_ {
-        self.0.iter().flat_map(move |(start, end)| index.saturating_add(1).max(*start)..*end)
+    pub(crate) fn last(&self) -> Option<u64> {
+        self.0.last().map(|(_, end)| end - 1)
+    }
+
+    /// Removes the indexes from `index` on.
+    pub(crate) fn truncate(&mut self, index: u64) {
+        self.0.truncate(self.0.partition_point(|(start, _)| *start < index));
+        if let Some((_, end)) = self.0.last_mut() {
+            *end = index.min(*end);
+        }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = u64> + '_ {
@@ -135,7 +142,7 @@ mod tests {
         let indexes: Vec<u64> = (0..400).filter(|index| index % 7 < 4 && index / 30 % 3 != 1).collect();
         let runs: RangeSet = indexes.iter().copied().collect();
         assert!(runs.iter().eq(indexes.iter().copied()));
-        assert_eq!(runs.len(), indexes.len() as u64);
+        assert_eq!(runs.last(), indexes.last().copied());
         for start in 0..410 {
             assert_eq!(runs.contains(start), indexes.contains(&start));
             for end in start + 1..start + 9 {

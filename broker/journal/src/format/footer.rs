@@ -105,7 +105,7 @@ impl FooterBuilder {
 
     /// See [`Footer::records`].
     pub(crate) fn records(&self, segment: u32) -> FooterRecords {
-        FooterRecords::new(segment, Bytes::copy_from_slice(&self.bytes), self.records)
+        FooterRecords::new(segment, Bytes::copy_from_slice(&self.bytes), self.records, u32::MAX)
     }
 
     pub(crate) fn finish(self, segment: &SealedSegment) -> Vec<u8> {
@@ -140,6 +140,8 @@ pub(crate) struct Footer {
     pub content_bytes: u32,
     pub content_crc: u32,
     pub stored_bytes: u32,
+    /// Where the batches end, and the footer begins.
+    end: u32,
     bytes: Bytes,
 }
 
@@ -161,7 +163,7 @@ impl Footer {
         let (epoch, first_sequence) = (cursor.u64()?, cursor.u64()?);
         let (proven, records) = (cursor.u64()?, cursor.u64()?);
         let stored_bytes = bytes.checked_add(HEADER_BYTES as u32)?;
-        if version != VERSION || file.len().ok()? < u64::from(end) + u64::from(stored_bytes) {
+        if version != VERSION || content_bytes > end || file.len().ok()? < u64::from(end) + u64::from(stored_bytes) {
             return None;
         }
         let mut whole = vec![0; stored_bytes as usize];
@@ -170,7 +172,18 @@ impl Footer {
             return None;
         }
         let bytes = Bytes::from(whole).slice(HEADER_BYTES..);
-        Some(Self { number, epoch, first_sequence, proven, records, content_bytes, content_crc, stored_bytes, bytes })
+        Some(Self {
+            number,
+            epoch,
+            first_sequence,
+            proven,
+            records,
+            content_bytes,
+            content_crc,
+            stored_bytes,
+            end,
+            bytes,
+        })
     }
 
     /// Whether this is the footer of `sealed`, which comes from the header of a newer segment.
@@ -181,7 +194,7 @@ impl Footer {
 
     /// The records, in order. Entries and bodies have an empty payload.
     pub(crate) fn records(&self) -> FooterRecords {
-        FooterRecords::new(self.number, self.bytes.clone(), self.records)
+        FooterRecords::new(self.number, self.bytes.clone(), self.records, self.end)
     }
 }
 
@@ -193,11 +206,13 @@ pub(crate) struct FooterRecords {
     groups: Vec<(RaftGroupKey, Previous)>,
     next_offset: u32,
     left: u64,
+    /// No record reaches beyond this offset. Readers allocate as much as a location says.
+    end: u32,
 }
 
 impl FooterRecords {
-    fn new(segment: u32, bytes: Bytes, left: u64) -> Self {
-        Self { segment, bytes, position: 0, groups: Vec::new(), next_offset: 0, left }
+    fn new(segment: u32, bytes: Bytes, left: u64, end: u32) -> Self {
+        Self { segment, bytes, position: 0, groups: Vec::new(), next_offset: 0, left, end }
     }
 
     /// Whether the iterator returned as many records as the footer announces. If it ends earlier, the footer was not
@@ -229,7 +244,8 @@ impl FooterRecords {
             position += len as usize;
         }
         (previous.index, previous.term) = (index, term);
-        self.next_offset = offset.checked_add(RECORD_HEADER_BYTES as u32)?.checked_add(len)?;
+        self.next_offset =
+            offset.checked_add(RECORD_HEADER_BYTES as u32)?.checked_add(len).filter(|end| *end <= self.end)?;
         self.position = position;
         let record = Record { kind, key: *key, index, term, payload };
         Some((record, Location { segment: self.segment, offset, len }))
@@ -256,6 +272,8 @@ mod tests {
     use crate::disk::filesystem::{FileSystem, RealFileSystem};
     use crate::format::record::{RecordHeader, indexes_record};
 
+    const END: u32 = 256 << 10;
+
     fn records() -> Vec<(Record, Location)> {
         let mut all = Vec::new();
         let mut offset = 4096;
@@ -274,7 +292,7 @@ mod tests {
     }
 
     fn sealed() -> SealedSegment {
-        SealedSegment { number: 9, end: 512, epoch: 77, first_sequence: 3, last_sequence: 12, proven: 12 }
+        SealedSegment { number: 9, end: END, epoch: 77, first_sequence: 3, last_sequence: 12, proven: 12 }
     }
 
     fn stored() -> (tempfile::TempDir, std::fs::File, Vec<(Record, Location)>, usize) {
@@ -285,14 +303,14 @@ mod tests {
         let bytes = builder.finish(&sealed());
         let root = tempfile::tempdir().expect("a directory");
         let file = RealFileSystem::new(root.path()).expect("a file system").create("a", 0).expect("create");
-        file.write_at(512, &bytes).expect("write");
+        file.write_at(u64::from(END), &bytes).expect("write");
         (root, file, all, bytes.len())
     }
 
     #[test]
     fn a_footer_returns_every_record_with_its_location() {
         let (_root, file, all, bytes) = stored();
-        let footer = Footer::load(&file, 512).expect("the footer verifies");
+        let footer = Footer::load(&file, END).expect("the footer verifies");
         assert!(footer.belongs_to(&sealed()));
         assert!(!footer.belongs_to(&SealedSegment { epoch: 78, ..sealed() }));
         assert_eq!((footer.content_bytes, footer.content_crc), (512, crc32c::crc32c(&[1; 512])));
@@ -313,17 +331,30 @@ mod tests {
     }
 
     #[test]
+    fn a_footer_names_no_bytes_beyond_the_batches() {
+        let (_root, file, all, _) = stored();
+        let load = |content_bytes: u32, len: u32| {
+            let mut builder = FooterBuilder { content_bytes, ..FooterBuilder::default() };
+            builder.record(&all[0].0, Location { segment: 9, offset: 0, len });
+            file.write_at(u64::from(END), &builder.finish(&sealed())).expect("write");
+            Footer::load(&file, END).map(|footer| footer.records().count())
+        };
+        let longest = END - RECORD_HEADER_BYTES as u32;
+        assert_eq!([load(END, longest), load(END, longest + 1), load(END + 1, longest)], [Some(1), Some(0), None]);
+    }
+
+    #[test]
     fn a_changed_or_cut_footer_does_not_verify() {
         let (_root, file, _, bytes) = stored();
         for at in (0..bytes).step_by(7) {
             let mut byte = [0];
-            file.read_at(512 + at as u64, &mut byte).expect("read");
-            file.write_at(512 + at as u64, &[byte[0] ^ 4]).expect("write");
-            assert!(Footer::load(&file, 512).is_none(), "byte {at}");
-            file.write_at(512 + at as u64, &byte).expect("write");
+            file.read_at(u64::from(END) + at as u64, &mut byte).expect("read");
+            file.write_at(u64::from(END) + at as u64, &[byte[0] ^ 4]).expect("write");
+            assert!(Footer::load(&file, END).is_none(), "byte {at}");
+            file.write_at(u64::from(END) + at as u64, &byte).expect("write");
         }
-        assert!(Footer::load(&file, 512).is_some());
-        file.set_len(512 + bytes as u64 - 1).expect("cut");
-        assert!(Footer::load(&file, 512).is_none());
+        assert!(Footer::load(&file, END).is_some());
+        file.set_len(u64::from(END) + bytes as u64 - 1).expect("cut");
+        assert!(Footer::load(&file, END).is_none());
     }
 }

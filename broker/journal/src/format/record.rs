@@ -442,7 +442,8 @@ impl Summary {
             mark = Some(CheckpointMark { index, place });
         }
         let live_bodies = cursor.indexes()?;
-        Some(Self { hard_state, mark, compacted: record.index, last: record.term, live_bodies })
+        let last = record.term;
+        (last <= MAX_INDEX).then_some(Self { hard_state, mark, compacted: record.index, last, live_bodies })
     }
 }
 
@@ -466,7 +467,9 @@ pub(crate) fn corruption_of(record: &Record) -> Option<Corruption> {
     let flags = cursor.u8()?;
     let mut missing = Vec::new();
     for _ in 0..cursor.varint()? {
-        missing.push(cursor.varint()?..=cursor.varint()?);
+        let first = cursor.varint()?;
+        let last = cursor.varint().filter(|last| (first..u64::MAX).contains(last))?;
+        missing.push(first..=last);
     }
     Some(Corruption {
         missing,

@@ -16,6 +16,8 @@ const STAMPED_VERSION: u16 = 3;
 const REUSED: u16 = 1;
 const FIXED_BYTES: usize = 56;
 const LISTED_BYTES: usize = 40;
+/// Members write blocks of 4 KiB. A header that names far larger ones is damaged.
+const MAX_BLOCK_BYTES: u32 = 1 << 20;
 /// The sequence numbers that batches can have. A header with another one is damaged, even if its checksum is right.
 pub(crate) const SEQUENCES: Range<u64> = 1..1 << 63;
 
@@ -173,6 +175,6 @@ impl SegmentHeader {
         let mut firsts = header.older.iter().map(|sealed| sealed.first_sequence).chain([first_sequence]);
         let is_possible = firsts.all(|first| SEQUENCES.contains(&first))
             && header.older.iter().all(|sealed| sealed.last_sequence < SEQUENCES.end);
-        (is_possible && block_bytes.is_power_of_two()).then_some(header)
+        (is_possible && block_bytes.is_power_of_two() && block_bytes <= MAX_BLOCK_BYTES).then_some(header)
     }
 }

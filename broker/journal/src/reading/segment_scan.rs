@@ -148,16 +148,19 @@ impl Scanner<'_> {
             .find(|header| header.sequence >= sequence)
     }
 
+    /// Never beyond the file's last block, since a start sets the file's length to the end of its last batch.
     fn end_of(&self, header: &BatchHeader) -> u64 {
         let bytes = BatchHeader::stored_bytes(header.groups.len()) as u64 + u64::from(header.records_bytes);
-        align_up(u64::from(header.offset) + bytes, u64::from(self.plan.block_bytes))
+        align_up((u64::from(header.offset) + bytes).min(self.file.len() as u64), u64::from(self.plan.block_bytes))
     }
 
-    /// Returns `None` if the file ends within the batch's header.
+    /// Returns `None` if the file ends within the batch's header, or if a later batch disproves that it ends within
+    /// the records.
     fn read_batch(&self, header: &BatchHeader) -> Option<ScannedBatch> {
         let start = header.offset as usize + BatchHeader::stored_bytes(header.groups.len());
         let end = (start + header.records_bytes as usize).min(self.file.len());
-        if start > end {
+        let is_cut = end < start + header.records_bytes as usize;
+        if start > end || (is_cut && self.find_from(start as u64, header.sequence + 1).is_some()) {
             return None;
         }
         let mut records = Vec::with_capacity(header.records.min(1 << 16) as usize);

@@ -352,11 +352,13 @@ impl<F: FileSystem> Recovery<F> {
         };
         let (mut scanned, found) = CondensedScan::of(&plan, &bytes);
         scanned.complete_footer(&bytes, sealed.proven, found.cut);
+        // A footer at an absurd offset would make the file huge, and a later start may read all of it.
+        let has_place_for_footer = u64::from(sealed.end) <= bytes.len() as u64 + self.config.segment_bytes;
         drop(bytes);
         let segment = Arc::new(ReadableSegment::new(file, sealed.epoch));
         let has_batches = scanned.found.iter().any(|found| matches!(found, Scanned::Batch(_)));
         let rest = self.take_condensed(number, scanned);
-        if let Some(footer) = rest.footer.filter(|_| header.is_some()) {
+        if let Some(footer) = rest.footer.filter(|_| header.is_some() && has_place_for_footer) {
             self.unsealed.push(Unsealed { sealed, segment: Arc::clone(&segment), footer });
         }
         for found in rest.found {

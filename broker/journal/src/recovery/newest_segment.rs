@@ -232,10 +232,37 @@ pub(super) fn removed_segments(scanned: &[Scanned], present: &BTreeSet<u32>) -> 
     removed
 }
 
-pub(super) fn removals(found: &Scanned) -> Vec<u32> {
-    let Scanned::Batch(batch) = found else { return Vec::new() };
-    let records = batch.records.iter().map(|(record, _)| record);
-    let removals = records.filter(|record| record.key == JOURNAL_KEY && record.kind == Kind::Removed);
-    let named = removals.flat_map(|record| indexes_of(record).unwrap_or_default().iter().collect::<Vec<_>>());
-    named.map(|number| number as u32).collect()
+/// Ignores a record that names a later segment than its own. If it did remove files, they are reported as missing.
+pub(super) fn removals(found: &Scanned) -> BTreeSet<u32> {
+    let mut numbers = BTreeSet::new();
+    let Scanned::Batch(batch) = found else { return numbers };
+    for (record, location) in &batch.records {
+        if record.key == JOURNAL_KEY
+            && record.kind == Kind::Removed
+            && let Some(named) = indexes_of(record)
+            && named.last().is_some_and(|last| last <= u64::from(location.segment))
+        {
+            numbers.extend(named.iter().map(|number| number as u32));
+        }
+    }
+    numbers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compact_index_collections::range_set::RangeSet;
+    use crate::format::record::indexes_record;
+    use crate::reading::segment_scan::ScannedBatch;
+    use crate::types::Location;
+
+    #[test]
+    fn a_record_that_names_later_segments_removes_none() {
+        for (end, count) in [(9, 2), (100_000, 0)] {
+            let record = indexes_record(Kind::Removed, JOURNAL_KEY, 0, &RangeSet::range(7, end));
+            let records = vec![(record, Location { segment: 9, offset: 0, len: 0 })];
+            let batch = ScannedBatch { sequence: 1, offset: 0, records, damaged: Vec::new(), rest: Vec::new() };
+            assert_eq!(removals(&Scanned::Batch(batch)).len(), count);
+        }
+    }
 }

@@ -1,4 +1,7 @@
 //! Replays the journal's records in order at startup, to find out what each Raft group has on disk.
+//!
+//! A few bytes can name any number of indexes, and a valid record may name more than are left on disk. Ranges therefore
+//! stay ranges here: time and memory depend only on the records that are read.
 
 use crate::compact_index_collections::compact_block_map::BlockMap;
 use crate::compact_index_collections::consecutive_entries::EntryRun;
@@ -30,7 +33,10 @@ struct ReplayGroup {
     compacted: u64,
     /// A slot without a location belongs to a damaged entry.
     log: BlockMap<LogSlot>,
+    /// Entries that only a summary or a batch header names. Of each range, `log` needs a slot only for the last.
+    lost_entries: RangeSet,
     bodies: BlockMap<Option<Location>>,
+    expected: ExpectedBodies,
     corruption: Option<Corruption>,
     /// First and last index of the uncommitted entries that lost records may have replaced.
     doubtful: Option<(u64, u64)>,
@@ -42,6 +48,21 @@ struct LogSlot {
     location: Option<Location>,
 }
 
+/// The bodies that a group must have. Those without a record so far were moved to a later segment, or lost.
+#[derive(Debug, Default)]
+struct ExpectedBodies {
+    listed: RangeSet,
+    /// Ranges that must still be removed from `listed`. Removing them together is faster for a long list.
+    dead: Vec<(u64, u64)>,
+}
+
+impl ExpectedBodies {
+    fn take(&mut self) -> RangeSet {
+        let Self { listed, dead } = std::mem::take(self);
+        listed.without(&RangeSet::of_ranges(dead))
+    }
+}
+
 impl ReplayGroup {
     fn entry(&mut self, index: u64, slot: LogSlot) {
         if index > self.compacted {
@@ -50,7 +71,17 @@ impl ReplayGroup {
         }
     }
 
+    fn lose_entries(&mut self, first: u64, last: u64) {
+        let first = first.max(self.compacted + 1);
+        if first <= last {
+            self.replace_from(first);
+            self.lost_entries.push(first, last + 1);
+            self.log.insert(last, LogSlot { term: 0, location: None });
+        }
+    }
+
     fn replace_from(&mut self, index: u64) {
+        self.lost_entries.truncate(index);
         self.log.truncate(index);
         if let Some((first, last)) = self.doubtful {
             self.doubtful = (first < index).then_some((first, last.min(index - 1)));
@@ -71,11 +102,7 @@ impl ReplayGroup {
     /// index.
     fn drop_uncertain(&mut self, up_to: u64) {
         let Some((first, last)) = self.doubtful.filter(|(first, _)| *first <= up_to) else { return };
-        for index in first..=last.min(up_to) {
-            if let Some(slot) = self.log.get_mut(index) {
-                slot.location = None;
-            }
-        }
+        self.log.update(first, last.min(up_to), |slot| slot.location = None);
         self.doubtful = (last > up_to).then(|| (up_to + 1, last));
     }
 
@@ -92,49 +119,39 @@ impl ReplayGroup {
     fn compact(&mut self, up_to: u64, live: &RangeSet) {
         self.drop_uncertain(up_to);
         self.bodies.keep_up_to(up_to, live);
+        let expected = self.expected.take();
         for (first, last, slots) in self.log.take_up_to(up_to).pieces() {
-            if live.covers(first, last + 1) && self.bodies.last().is_none_or(|body| body < first) {
+            if live.covers(first, last + 1) && self.bodies.last().max(expected.last()).is_none_or(|body| body < first) {
                 self.bodies.extend(slots.map(|(index, slot)| (index, slot.location)));
                 continue;
             }
             for (index, slot) in slots {
-                if live.contains(index) && !self.bodies.contains(index) {
+                if live.contains(index) && !self.bodies.contains(index) && !expected.contains(index) {
                     self.bodies.insert(index, slot.location);
                 }
             }
         }
-        // Listed bodies that are not here were moved to a later segment, or lost. Earlier compactions have noted those
-        // below the old prefix, so the whole list is rarely needed.
-        if self.may_lack_bodies(up_to, live) {
-            self.expect_bodies(live.above(self.compacted));
-        }
-        if self.may_lack_bodies(up_to, live) {
-            self.expect_bodies(live.iter());
-        }
+        self.expected.listed = expected.without(&RangeSet::range(0, up_to.saturating_add(1))).union(live);
         self.compacted = self.compacted.max(up_to);
     }
 
-    /// All bodies at or below `up_to` must be in `live`.
-    fn may_lack_bodies(&self, up_to: u64, live: &RangeSet) -> bool {
-        self.bodies.len() != live.len() || self.bodies.last().is_some_and(|last| last > up_to)
-    }
-
-    fn expect_bodies(&mut self, indexes: impl Iterator<Item = u64>) {
-        for index in indexes {
-            if !self.bodies.contains(index) {
-                self.bodies.insert(index, None);
-            }
-        }
+    fn drop_bodies(&mut self, dead: &RangeSet) {
+        dead.ranges().for_each(|(start, end)| self.bodies.remove(start, end));
+        self.expected.dead.extend(dead.ranges());
     }
 
     fn reset(&mut self, index: u64) {
         self.drop_uncertain(index);
         self.doubtful = None;
+        let expected = self.expected.take();
         for (entry, slot) in std::mem::take(&mut self.log).take_up_to(index).iter() {
-            if !self.bodies.contains(entry) {
+            if !self.bodies.contains(entry) && !expected.contains(entry) {
                 self.bodies.insert(entry, slot.location);
             }
         }
+        let mut lost = std::mem::take(&mut self.lost_entries).without(&RangeSet::range(0, self.compacted + 1));
+        lost.truncate(index.saturating_add(1));
+        self.expected.listed = expected.union(&lost);
         self.compacted = index;
         if let Some(corruption) = self.corruption.take()
             && corruption.hard_state
@@ -159,6 +176,17 @@ impl ReplayGroup {
         known.missing = said.missing;
     }
 
+    /// Replays the contents of a record. `None` means that they are invalid, although the checksum is right.
+    fn replay_decoded<T>(&mut self, decoded: Option<T>, replay: impl FnOnce(&mut Self, T)) {
+        match decoded {
+            Some(contents) => replay(self, contents),
+            None => {
+                self.mark_uncertain();
+                self.suspect("a record has a valid checksum, but invalid contents").unknown = true;
+            }
+        }
+    }
+
     fn suspect(&mut self, why: &str) -> &mut Corruption {
         let corruption = self.corruption.get_or_insert_default();
         if !corruption.why.contains(why) {
@@ -176,23 +204,24 @@ impl ReplayGroup {
         self.drop_uncertain(u64::MAX);
         self.hard_state = summary.hard_state;
         self.mark.clone_from(&summary.mark);
-        self.log.truncate(summary.last.saturating_add(1));
+        self.replace_from(summary.last.saturating_add(1));
         self.bodies.keep_up_to(u64::MAX - 1, &summary.live_bodies);
         self.compact(summary.compacted, &summary.live_bodies);
-        let here = self.log.last().unwrap_or(0).max(self.compacted);
-        for index in here + 1..=summary.last {
-            self.log.insert(index, LogSlot { term: 0, location: None });
-        }
+        self.expected.listed.clone_from(&summary.live_bodies);
+        self.lose_entries(self.log.last().unwrap_or(0) + 1, summary.last);
         self.corruption = None;
     }
 
     /// Indexes of the group that should be on this disk but are not.
-    fn missing(&self) -> Vec<RangeInclusive<u64>> {
-        let mut missing = Ranges::default();
+    fn missing(&self, expected_bodies: &RangeSet) -> Vec<RangeInclusive<u64>> {
+        let (mut intact, mut damaged) = (RangeSet::default(), RangeSet::default());
         for (index, body) in self.bodies.iter() {
-            if body.is_none() {
-                missing.add(index, index);
-            }
+            let set = if body.is_some() { &mut intact } else { &mut damaged };
+            set.push(index, index + 1);
+        }
+        let mut missing = Ranges::default();
+        for (start, end) in expected_bodies.without(&intact).union(&damaged).ranges() {
+            missing.add(start, end - 1);
         }
         let mut expected = self.compacted + 1;
         for (index, slot) in self.log.iter() {
@@ -208,7 +237,8 @@ impl ReplayGroup {
     }
 
     fn finish<F: FileSystem>(mut self, fs: &F, key: RaftGroupKey) -> RecoveredGroup {
-        let missing = self.missing();
+        let expected_bodies = self.expected.take();
+        let missing = self.missing(&expected_bodies);
         if !missing.is_empty() {
             let corruption = self.suspect("entries or bodies in damaged blocks");
             corruption.missing = missing;
@@ -302,23 +332,11 @@ impl Replay {
             }
             Kind::HardState => group.hard_state = HardStatePayload::decode(record).map(|payload| payload.0),
             Kind::Mark => group.mark = CheckpointMark::decode(record),
-            Kind::Compact => group.compact(record.index, &indexes_of(record).unwrap_or_default()),
-            Kind::Dead => {
-                for index in indexes_of(record).unwrap_or_default().iter() {
-                    group.bodies.remove(index);
-                }
-            }
+            Kind::Compact => group.replay_decoded(indexes_of(record), |it, live| it.compact(record.index, &live)),
+            Kind::Dead => group.replay_decoded(indexes_of(record), |it, dead| it.drop_bodies(&dead)),
             Kind::Reset => group.reset(record.index),
-            Kind::Summary => {
-                if let Some(summary) = Summary::decode(record) {
-                    group.summary(&summary);
-                }
-            }
-            Kind::Corrupt => {
-                if let Some(said) = corruption_of(record) {
-                    group.corrupt(said);
-                }
-            }
+            Kind::Summary => group.replay_decoded(Summary::decode(record), |it, summary| it.summary(&summary)),
+            Kind::Corrupt => group.replay_decoded(corruption_of(record), ReplayGroup::corrupt),
             Kind::Destroy | Kind::Removed => {}
         }
     }
@@ -346,13 +364,7 @@ impl Replay {
             group.mark_uncertain();
         }
         if let Some((first, last)) = listed.entries {
-            // Across a `Reset`, the range can be far longer than the batch. Its middle is missing without any slots.
-            let (first, records) = (first.max(group.compacted + 1), listed.records as usize);
-            let mut indexes = first..=last;
-            let newest: Vec<u64> = indexes.by_ref().rev().take(records).collect();
-            for index in indexes.take(records).chain(newest.into_iter().rev()) {
-                group.entry(index, LogSlot { term: 0, location: None });
-            }
+            group.lose_entries(first, last);
         }
         if listed.hard_state.is_some() {
             group.hard_state = listed.hard_state;
@@ -375,9 +387,7 @@ impl Replay {
             match record.kind {
                 Kind::Body => group.bodies.insert(index, location),
                 Kind::Entry if index > group.compacted => {
-                    if let Some(slot) = group.log.get_mut(index) {
-                        *slot = LogSlot { term: record.term, location };
-                    }
+                    group.log.insert(index, LogSlot { term: record.term, location })
                 }
                 _ => {}
             }
@@ -405,5 +415,100 @@ impl Replay {
 
     pub(crate) fn finish<F: FileSystem>(self, fs: &F) -> Vec<RecoveredGroup> {
         self.groups.into_iter().map(|(key, group)| group.finish(fs, key)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::filesystem::RealFileSystem;
+    use crate::filesystem_conformance::test_key;
+    use crate::format::record::{bare_record, corrupt_record, indexes_record};
+    use crate::maintenance::accounting::Accounting;
+
+    /// A slot for each of these indexes would take far more than the tests allow.
+    const MANY: u64 = 5_000_000;
+    /// No loop gets this far.
+    const ENDLESS: u64 = 1 << 62;
+
+    fn bare(kind: Kind, index: u64) -> Record {
+        bare_record(kind, test_key(1), index, 1)
+    }
+
+    fn listing(kind: Kind, first: u64, last: u64) -> Record {
+        indexes_record(kind, test_key(1), last, &RangeSet::range(first, last + 1))
+    }
+
+    fn summary(last: u64, live_bodies: RangeSet) -> Record {
+        Summary { hard_state: None, mark: None, compacted: 0, last, live_bodies }.record(test_key(1))
+    }
+
+    fn corruption_after(begin: impl FnOnce(&mut Replay), records: &[Record]) -> Corruption {
+        let root = tempfile::tempdir().expect("a directory");
+        let fs = RealFileSystem::new(root.path()).expect("a file system");
+        let mut found: Option<Corruption> = None;
+        let allocated = allocation_counter::measure(|| {
+            let (mut replay, mut accounting) = (Replay::default(), Accounting::default());
+            begin(&mut replay);
+            for record in records {
+                replay.apply(record, Location::default());
+                accounting.apply(record, 1, 0);
+            }
+            found = replay.finish(&fs).remove(0).corruption;
+        });
+        assert!(allocated.bytes_max < 1 << 20, "{allocated:?}");
+        found.unwrap_or_default()
+    }
+
+    fn missing_after(records: &[Record]) -> Vec<RangeInclusive<u64>> {
+        corruption_after(|_| (), records).missing
+    }
+
+    #[test]
+    fn listed_bodies_are_missing_until_they_are_found_or_dead() {
+        let records = [
+            bare(Kind::Entry, 1),
+            listing(Kind::Compact, 1, MANY),
+            bare(Kind::Body, 5),
+            listing(Kind::Dead, 2, ENDLESS),
+        ];
+        assert_eq!(missing_after(&records[..3]), [2..=4, 6..=MANY]);
+        assert!(missing_after(&records).is_empty());
+    }
+
+    #[test]
+    fn an_entry_does_not_stand_in_for_a_missing_body() {
+        for last in [listing(Kind::Compact, 1, 1), bare(Kind::Reset, 1)] {
+            let records = [bare(Kind::Entry, 1), summary(1, RangeSet::range(1, MANY + 1)), last];
+            assert_eq!(missing_after(&records), [1..=MANY]);
+        }
+    }
+
+    #[test]
+    fn the_entries_of_a_summary_stay_missing_through_a_truncation_and_a_reset() {
+        let records =
+            [bare(Kind::Entry, 1), summary(MANY, RangeSet::default()), bare(Kind::Entry, 9), bare(Kind::Reset, 20)];
+        assert_eq!(missing_after(&records[..2]), [2..=MANY]);
+        assert_eq!(missing_after(&records[..3]), [2..=8]);
+        assert_eq!(missing_after(&records), [2..=8]);
+    }
+
+    #[test]
+    fn a_damaged_batch_may_name_any_number_of_entries() {
+        let listed = ListedGroup { records: MANY as u32, entries: Some((1, ENDLESS)), ..ListedGroup::new(test_key(1)) };
+        let begin = |replay: &mut Replay| {
+            replay.damaged(&listed, "damaged");
+            replay.lost("lost");
+        };
+        assert_eq!(corruption_after(begin, &[bare(Kind::Reset, ENDLESS)]).missing, [1..=ENDLESS]);
+    }
+
+    #[test]
+    fn invalid_contents_count_as_damage() {
+        let reversed = Corruption { missing: vec![1..=2, RangeInclusive::new(MANY, 4)], ..Corruption::default() };
+        let cut = Record { payload: vec![0x80_u8].into(), ..bare(Kind::Compact, 1) };
+        for record in [summary(u64::MAX, RangeSet::default()), corrupt_record(test_key(1), &reversed), cut] {
+            assert!(corruption_after(|_| (), std::slice::from_ref(&record)).unknown, "{record:?}");
+        }
     }
 }

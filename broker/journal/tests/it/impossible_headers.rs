@@ -12,8 +12,9 @@ struct Header {
 
 const SEGMENT: Header = Header { offset: 0, bytes: 56, crc_at: 8 };
 const FIRST_BATCH: Header = Header { offset: 512, bytes: 120, crc_at: 4 };
+const LAST_BATCH: Header = Header { offset: 1536, ..FIRST_BATCH };
 
-/// Sets a field of the header. Returns whether the next start reports anything.
+/// Sets a field of the header. Returns whether the next start reports anything. It must not enlarge the file.
 fn is_noticed(Header { offset, bytes, crc_at }: Header, field_at: usize, value: u64) -> bool {
     let root = tempfile::tempdir().expect("a temporary directory");
     let fs = RealFileSystem::new(root.path()).expect("a file system");
@@ -30,8 +31,10 @@ fn is_noticed(Header { offset, bytes, crc_at }: Header, field_at: usize, value: 
     header[field_at..field_at + 8].copy_from_slice(&value.to_le_bytes());
     let crc = crc32c::crc32c_append(crc32c::crc32c(&header[..crc_at]), &header[crc_at + 4..]);
     header[crc_at..crc_at + 4].copy_from_slice(&crc.to_le_bytes());
-    std::fs::write(&path, file).expect("write");
-    !Journal::open(fs, small_config(3)).expect("a damaged journal opens").1.findings.is_empty()
+    std::fs::write(&path, &file).expect("write");
+    let (_, recovered) = Journal::open(fs, small_config(3)).expect("a damaged journal opens");
+    assert!(std::fs::metadata(&path).map_or(0, |it| it.len()) <= file.len() as u64, "the file has grown");
+    !recovered.findings.is_empty()
 }
 
 #[test]
@@ -46,4 +49,13 @@ fn impossible_numbers_count_as_damage() {
         assert!(!is_noticed(header, at, 1), "{field}: the test's checksum is wrong");
         assert!(is_noticed(header, at, impossible), "{field}");
     }
+}
+
+#[test]
+fn an_absurd_length_does_not_enlarge_the_file() {
+    // The lengths have four bytes, and the field behind each of them stays 1.
+    let absurd: u64 = (1 << 32) + (1 << 31);
+    assert!(is_noticed(SEGMENT, 20, absurd), "the size of a block");
+    assert!(is_noticed(FIRST_BATCH, 32, absurd), "the size of the records");
+    assert!(!is_noticed(LAST_BATCH, 32, absurd), "all records are there");
 }

@@ -187,7 +187,8 @@ impl StartupRepair {
     fn new<M: Machine>(recovered: RecoveredGroup, now: Instant) -> Result<Self, Box<RecoveredGroup>> {
         let plan = || {
             let corruption = recovered.corruption.as_ref()?;
-            let lost = corruption.missing.iter().map(|range| range.end() - range.start() + 1).sum::<u64>();
+            let lost =
+                corruption.missing.iter().map(|range| range.end() - range.start() + 1).fold(0, u64::saturating_add);
             let known = !corruption.hard_state && !corruption.checkpoint && !corruption.unknown;
             if !known || lost == 0 || lost > MAX_MISSING {
                 return None;
