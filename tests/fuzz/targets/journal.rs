@@ -27,7 +27,8 @@ fn config(nonce: u64) -> JournalConfig {
 }
 
 fn payload(group: u64, index: u64) -> Bytes {
-    format!("{group}.{index}").into()
+    // Each entry of group 5 fills a segment.
+    format!("{group}.{index}").repeat(if group == 5 { 220 } else { 1 }).into()
 }
 
 fn entry(group: u64, index: u64) -> Op {
@@ -58,6 +59,17 @@ fn sample() -> Vec<SampleFile> {
             write(vec![Op::Destroy { key: test_key(9) }, Op::ReuseSegments]);
         }
     }
+    // Damage cannot lengthen a record, so only lists with long numbers can turn into huge ranges. The first entry
+    // leaves a dead segment, whose removal writes a summary.
+    let (key, far) = (test_key(5), 1_u64 << 56);
+    let checkpoint = |index| Op::Checkpoint { key, index, term: 1, conf: "c".into(), machine: Bytes::new() };
+    write(vec![checkpoint(far), Op::Reset { key, index: far, term: 1 }]);
+    for index in far + 1..=far + 3 {
+        write(vec![entry(5, index)]);
+    }
+    write(vec![checkpoint(far + 3)]);
+    write(vec![Op::Compact { key, above: 0, up_to: far + 3, live: vec![far + 2, far + 3] }]);
+    write(vec![Op::Dead { key, indexes: vec![far + 2] }]);
     let read = |name: String| {
         let file = disk.open(&name).expect("a listed file");
         let mut bytes = vec![0; file.len().expect("a length") as usize];
