@@ -20,6 +20,18 @@ for number in range(count):
 connection.close()
 "#;
 
+const PUBLISH_WITH_CONFIRMS: &str = r#"
+import sys, pika
+uri, queue, count = sys.argv[1], sys.argv[2], int(sys.argv[3])
+connection = pika.BlockingConnection(pika.URLParameters(uri))
+channel = connection.channel()
+channel.queue_declare(queue=queue, durable=True)
+channel.confirm_delivery()
+for number in range(count):
+    channel.basic_publish("", queue, b"message %d" % number, pika.BasicProperties(delivery_mode=2))
+connection.close()
+"#;
+
 /// Consumes and acknowledges `count` messages, which must arrive in order. Prints their number plus that of all further
 /// messages.
 const CONSUME: &str = r#"
@@ -98,6 +110,14 @@ async fn script(text: &str, uri: &str, queue: &str, count: u32) -> Result<String
 /// If pika is not installed or the script fails. The error contains its output.
 pub async fn publish(uri: &str, queue: &str, count: u32) -> Result<()> {
     script(PUBLISH, uri, queue, count).await.map(|_| ())
+}
+
+/// As [`publish`], but waits for the confirm of each message.
+///
+/// # Errors
+/// If pika is not installed or the script fails. The error contains its output.
+pub async fn publish_with_confirms(uri: &str, queue: &str, count: u32) -> Result<()> {
+    script(PUBLISH_WITH_CONFIRMS, uri, queue, count).await.map(drop)
 }
 
 /// Consumes and acknowledges up to `count` messages, which must arrive in the order of publishing. Returns their

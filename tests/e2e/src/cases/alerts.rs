@@ -24,13 +24,17 @@ const VALUES: &str = "monitoring:
 const SELECTED: &str = "release=kube-prometheus-stack";
 /// Time limit for one step. Each takes seconds, unless something is wrong.
 const STEP: Duration = Duration::from_secs(60);
-/// Panels with these series may be empty: the cluster has no backup schedule.
-const MAY_BE_EMPTY: &str = "holdfast_backup_";
+/// Panels with these series may be empty: the cluster has no backup schedule, archive, standby or consumer group.
+/// `tests/monitoring/test_incidents.py` checks the panels of the last three.
+const MAY_BE_EMPTY: [&str; 4] =
+    ["holdfast_backup_", "holdfast_archive_", "holdfast_standby_", "holdfast_top_consumer_lag_"];
 /// Whether this alert fires depends on the disk of the machine.
 const DEPENDS_ON_THE_DISK: &str = "HoldfastSlowJournalSyncs";
 /// The value that Grafana gives to `$__rate_interval` while the dashboard shows a few hours.
 const RATE_INTERVAL: &str = "5m";
 const UNREAD: &str = "unread";
+/// The panels of the largest queues and the oldest messages leave out empty queues.
+const WAITING: &str = "waiting";
 /// The quota panels are empty without quotas. These are too high to be reached.
 const QUOTAS: &str = r#"{"max-stored-bytes": 100000000000, "max-publish-messages-per-second": 1000000}"#;
 
@@ -63,6 +67,7 @@ async fn observe(context: &Context, brokers: &Brokers) -> Result<()> {
     let pods = kubernetes.broker_pods(CLUSTER).await?;
     let uris: Vec<String> = pods.iter().map(|pod| brokers.uri(pod)).collect();
     use_a_queue(&uris).await?;
+    pika::publish(&uris[0], WAITING, 10).await?;
     let prometheus = Prometheus::start(kubernetes, SELECTED).await?;
     every_pod_is_scraped(&prometheus, &pods).await?;
     let dashboard = dashboard(kubernetes).await?;
@@ -71,6 +76,7 @@ async fn observe(context: &Context, brokers: &Brokers) -> Result<()> {
         has_data(&prometheus, &dashboard, pods.len()).await
     })
     .await?;
+    rabbitmqctl(&["delete_queue", WAITING]).await?;
     prometheus.no_alerts(DEPENDS_ON_THE_DISK, STEP).await?;
     println!("e2e: {panels} queries of the dashboard have data, and no alert fires");
 
@@ -90,7 +96,7 @@ async fn observe(context: &Context, brokers: &Brokers) -> Result<()> {
 /// Publishes and consumes at each member.
 async fn use_a_queue(uris: &[String]) -> Result<()> {
     for uri in uris {
-        pika::publish(uri, "read", 10).await?;
+        pika::publish_with_confirms(uri, "read", 10).await?;
         pika::consume(uri, "read", 10).await?;
     }
     Ok(())
@@ -141,11 +147,13 @@ async fn has_data(prometheus: &Prometheus, dashboard: &Value, members: usize) ->
     let queries: Vec<&str> = targets.filter_map(|target| target["expr"].as_str()).collect();
     let (mut with_data, mut empty) = (0, Vec::new());
     for query in queries {
-        let samples = prometheus.query(&fill_in(query)).await?;
+        // Only raised alarms are shown. Here each member has to report that it has none.
+        let healthy = if query.contains("rabbitmq_alarms_") { query.replace("> 0", "== 0") } else { query.to_owned() };
+        let samples = prometheus.query(&fill_in(&healthy)).await?;
         let expected = if query.contains("by (pod") { members } else { 1 };
         match samples.iter().filter(|sample| sample.is_finite()).count() >= expected {
             true => with_data += 1,
-            false if query.contains(MAY_BE_EMPTY) => {}
+            false if MAY_BE_EMPTY.iter().any(|series| query.contains(*series)) => {}
             false => empty.push(query),
         }
     }
