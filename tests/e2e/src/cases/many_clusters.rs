@@ -40,8 +40,17 @@ async fn fleet() -> Result<Kubernetes> {
     Ok(fleet)
 }
 
+/// Waits until the pods are gone and a node that was cut off is back, or the next case would find no capacity.
 async fn remove(fleet: &Kubernetes) -> Result<()> {
-    fleet.kubectl(&["delete", "mqc", "--all", "--wait=false"]).await.map(drop)
+    fleet.kubectl(&["delete", "mqc", "--all", "--wait=false"]).await?;
+    eventually("the fleet's pods are gone", Duration::from_secs(300), || async {
+        sleep(Duration::from_secs(3)).await;
+        let left = fleet.kubectl(&["get", "pods", "--output=name"]).await?.lines().count();
+        ensure!(left == 0, "{left} are left");
+        Ok(())
+    })
+    .await?;
+    fleet.kubectl(&["wait", "nodes", "--all", "--for=condition=Ready", "--timeout=90s"]).await.map(drop)
 }
 
 /// Counts the operator's requests in a namespace, or else those without one.

@@ -80,6 +80,11 @@ pub struct Context {
 }
 
 impl Context {
+    /// Of one case, with all its repeated faults.
+    fn timeout(&self) -> Duration {
+        LONGEST_CASE + Duration::from_secs(20) * self.fault_count
+    }
+
     async fn brokers(&self) -> Result<Brokers> {
         self.kubernetes.wait_for_condition(CLUSTER, "Ready", "True", Duration::from_secs(120)).await?;
         Brokers::connect(&self.kubernetes, CLUSTER).await
@@ -484,6 +489,11 @@ pub async fn run_cases(images: &Images, previous: Option<Previous>, only: &[Stri
     install::namespace(&kubernetes).await?;
     // A cluster of an earlier run would be Ready at once, and would not test these images.
     install::remove_cluster(&kubernetes, CLUSTER, true).await?;
+    // A failed case may have left its own cluster, which holds volumes that later cases need.
+    let left = kubernetes.kubectl(&["get", "mqc", "--output=jsonpath={.items[*].metadata.name}"]).await?;
+    for name in left.split_whitespace() {
+        install::remove_cluster(&kubernetes, name, true).await?;
+    }
     install::offer_released_volumes().await?;
     let ready = install::cluster(&kubernetes, CLUSTER, &install::three_member_cluster(CLUSTER)).await?;
     let context = Context { kubernetes, fault_count, ready, images: images.clone(), previous };
@@ -510,7 +520,7 @@ pub fn named(names: &[String]) -> Result<Vec<&'static Case>> {
 async fn run_case(case: &Case, context: &Context) -> Outcome {
     println!("e2e: {} - {}", case.name, case.shows);
     let start = Instant::now();
-    let limit = LONGEST_CASE + Duration::from_secs(20) * context.fault_count;
+    let limit = context.timeout();
     let result = tokio::time::timeout(limit, (case.run)(context)).await;
     let result = result.with_context(|| format!("not done within {} s", limit.as_secs())).and_then(|inner| inner);
     let error = result.err().map(|error| format!("{error:#}"));

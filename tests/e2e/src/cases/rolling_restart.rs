@@ -169,7 +169,7 @@ pub(super) async fn again_and_again(context: &Context) -> Result<()> {
     let brokers = context.brokers().await?.through_the_service().await?;
     let queue = "rolls";
     declare_durable_queue(&brokers.endpoints(), queue, Duration::from_secs(20)).await?;
-    let load = Load::start(&brokers, queue, 6, u64::MAX / 2, LONG_RATE, super::LONGEST_CASE);
+    let load = Load::start(&brokers, queue, 6, u64::MAX / 2, LONG_RATE, context.timeout());
     load.wait_for_published(LONG_RATE, Duration::from_secs(60)).await?;
     let short_lived_clients = ShortLivedClients::start(brokers.endpoints());
     let mut longest = Duration::ZERO;
