@@ -9,7 +9,7 @@ from pika import spec
 from pika.amqp_object import Method
 
 from management import ask
-from steps import Connect, Drop, Manage, Octets, On, Publish, Quiet, Reply, Step, Until, Wait, WithReplyName
+from steps import Before, Connect, Drop, Manage, Octets, On, Publish, Quiet, Reply, Step, Until, Wait, WithReplyName
 from wire import PATIENCE, Event, Field, Login, Wire
 
 # Fields that are left out of transcripts: clients do not use them, or they differ in each run.
@@ -168,14 +168,23 @@ class Connection:
             self.wire.close()
 
 
+class TooSlow(Exception):
+    """A case has reached its step `Before` too late, so its transcript would show nothing."""
+
+
 class Session:
     """Carries out the steps of a case on its connections."""
 
-    def __init__(self, ports: list[int], management: str, *, hopeful: bool = True) -> None:
-        """Connections use the ports in turn. With `hopeful=False`, the waits for answers are short."""
+    def __init__(self, ports: list[int], management: str, *, hopeful: bool = True, repeatable: bool = False) -> None:
+        """Connections use the ports in turn. With `hopeful=False`, the waits for answers are short.
+
+        Only a `repeatable` session raises `TooSlow`.
+        """
         self.ports = ports
         self.management = management
         self.hopeful = hopeful
+        self.repeatable = repeatable
+        self.began = time.monotonic()
         self.connections: dict[str, Connection] = {}
 
     def connect(self) -> Connection:
@@ -223,6 +232,9 @@ class Session:
         for step in on.steps:
             if isinstance(step, On):
                 self.do(On(step.channel, step.steps, step.connection or on.connection))
+            elif isinstance(step, Before):
+                if self.repeatable and time.monotonic() - self.began >= step.seconds:
+                    raise TooSlow
             elif isinstance(step, Connect):
                 opened = self.connections[step.connection] = self.connect()
                 if step.login is None:

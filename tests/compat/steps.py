@@ -51,6 +51,13 @@ class Quiet:
 
 
 @dataclasses.dataclass(frozen=True)
+class Before:
+    """The steps so far race with a timer of the server. If they took this long, the case starts again."""
+
+    seconds: float
+
+
+@dataclasses.dataclass(frozen=True)
 class Until:
     """Waits until the queue has this number of messages. `None`: until the queue does not exist."""
 
@@ -101,7 +108,7 @@ class Manage:
     body: dict[str, Any] | None = None
 
 
-Step: TypeAlias = Method | Publish | Reply | WithReplyName | Wait | Quiet | Until | On | Connect | Octets | Drop | Manage
+Step: TypeAlias = Method | Publish | Reply | WithReplyName | Wait | Quiet | Before | Until | On | Connect | Octets | Drop | Manage
 Cases: TypeAlias = dict[str, list[Step]]
 
 

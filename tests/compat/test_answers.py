@@ -8,8 +8,7 @@ from pika import frame, spec
 
 import servers
 from judge import FOLLOWED, LIKE_NEWER, Judge, recorded
-from session import Session
-from transcripts import Cleaner, declared, load_cases
+from transcripts import Cleaner, load_cases, run_case
 from wire import PATIENCE, typed_fields
 
 with typed_fields():
@@ -36,13 +35,10 @@ def judge() -> Judge:
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_as_in_rabbitmq(case: str, cluster: servers.Server, cleaner: Cleaner, judge: Judge) -> None:
+def test_as_in_rabbitmq(case: str, cleaner: Cleaner, judge: Judge) -> None:
     assert case in judge.transcripts[FOLLOWED], "RabbitMQ was never asked: run make compat-rabbitmq"
     is_compared = case not in judge.listed or judge.listed[case]["kind"] == LIKE_NEWER
-    try:
-        lines = Session(cluster.ports(), cluster.management(), hopeful=is_compared).run(CASES[case])
-    finally:
-        cleaner.clean(declared(CASES[case]))
+    lines = run_case(CASES[case], cleaner, hopeful=is_compared)
     judge.transcripts["holdfast"], judge.wrong = {case: lines}, 0
     judge.judge(case, everything=False)
     assert not judge.wrong, "the output shows the difference"

@@ -1,5 +1,6 @@
 """Loads the cases, and runs them against one server. Both need `wire.typed_fields`."""
 
+import contextlib
 import copy
 import dataclasses
 import fnmatch
@@ -15,11 +16,12 @@ from pika.amqp_object import Method
 
 from management import ask
 from servers import say
-from session import Channel, Session
+from session import Channel, Session, TooSlow
 from steps import Manage, On, Step
 from wire import PATIENCE
 
 HERE = Path(__file__).resolve().parent
+REPEATS = 4
 
 
 def load_cases(patterns: list[str], *, transient: bool) -> dict[str, list[Step]]:
@@ -94,6 +96,21 @@ class Cleaner:
         return "RESOURCE_LOCKED" not in channel.lines[1]
 
 
+def run_case(steps: list[Step], cleaner: Cleaner, *, hopeful: bool) -> list[str]:
+    """The transcript of one case on the cleaner's server. The last attempt counts, however slow it is."""
+
+    def attempt(*, repeatable: bool) -> list[str]:
+        try:
+            return Session(cleaner.session.ports, cleaner.session.management, hopeful=hopeful, repeatable=repeatable).run(steps)
+        finally:
+            cleaner.clean(declared(steps))
+
+    for _ in range(REPEATS):
+        with contextlib.suppress(TooSlow):
+            return attempt(repeatable=True)
+    return attempt(repeatable=False)
+
+
 def run_all(name: str, ports: list[int], management: str, cases: dict[str, list[Step]], hopeless: Container[str] = ()) -> dict[str, list[str]]:
     """The transcript of each case."""
     started, transcripts, cleaner = time.monotonic(), {}, Cleaner(ports, management)
@@ -102,11 +119,10 @@ def run_all(name: str, ports: list[int], management: str, cases: dict[str, list[
     for case, steps in cases.items():
         begun = time.monotonic()
         try:
-            transcripts[case] = Session(ports, management, hopeful=case not in hopeless).run(steps)
+            transcripts[case] = run_case(steps, cleaner, hopeful=case not in hopeless)
         except Exception as error:
             raise RuntimeError(f"{case} on {name}: {error!r}") from error
         if time.monotonic() - begun > 5:
             say(f"{name} took {time.monotonic() - begun:.0f} s for {case}")
-        cleaner.clean(declared(steps))
     say(f"{name}: {len(cases)} cases in {time.monotonic() - started:.0f} s")
     return transcripts

@@ -1,6 +1,6 @@
 """Queues that are deleted when nobody uses them: `x-expires`."""
 
-from steps import NUMBERS, Cases, Quiet, Until, bind, cancel, consume, declares, exchange, get, on, publish, put, queue
+from steps import NUMBERS, Before, Cases, Quiet, Until, bind, cancel, consume, declares, exchange, get, on, publish, put, queue
 
 CASES: Cases = {
     **declares("x-expires", NUMBERS),
@@ -14,9 +14,9 @@ CASES: Cases = {
         Until("q", None),
         get("d"),
     ],
-    "used-stays": [queue(x_expires=1000), consume(), Quiet(1.5), queue(passive=True)],
-    "goes-after-cancel": [queue(x_expires=1000), consume(), Quiet(1.5), cancel(), Until("q", None)],
-    "bindings-go": [exchange(auto_delete=True), queue(x_expires=1000), bind("q", "e"), Until("q", None), exchange(passive=True)],
-    "unacked-does-not-keep-it": [queue(x_expires=1000), on(2, publish(), get(no_ack=False)), Until("q", None)],
+    "used-stays": [queue(x_expires=1000), consume(), Before(1), Quiet(1.5), queue(passive=True)],
+    "goes-after-cancel": [queue(x_expires=1000), consume(), Before(1), Quiet(1.5), cancel(), Until("q", None)],
+    "bindings-go": [exchange(auto_delete=True), queue(x_expires=1000), bind("q", "e"), Before(1), Until("q", None), exchange(passive=True)],
+    "unacked-does-not-keep-it": [queue(x_expires=1000), on(2, publish(), get(no_ack=False)), Before(1), Until("q", None)],
     "quorum": [queue(x_expires=50, x_queue_type="quorum"), Until("q", None)],
 }

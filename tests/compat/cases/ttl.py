@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from steps import NUMBERS, Cases, Quiet, Step, Until, consume, declares, get, nack, on, publish, put, queue, wait
+from steps import NUMBERS, Before, Cases, Quiet, Step, Until, consume, declares, get, nack, on, publish, put, queue, wait
 
 
 def dead_letter(message: Step, **arguments: Any) -> list[Step]:
@@ -61,13 +61,14 @@ CASES: Cases = {
         queue(),
         publish(expiration="1000"),
         get(no_ack=False),
+        Before(1),
         Quiet(1.3),
         queue(passive=True),
         nack(),
         Until("q", 0),
         get(),
     ],
-    "returned-dead-letters": [*dead_letter(on(1, publish(expiration="1000"), get(no_ack=False), Quiet(1.3), nack()))],
+    "returned-dead-letters": [*dead_letter(on(1, publish(expiration="1000"), get(no_ack=False), Before(1), Quiet(1.3), nack()))],
     "refused-loses-its-time": [*dead_letter(on(1, publish(expiration="60000"), get(no_ack=False), nack(requeue=False)))],
     "dead-letter-queue-with-ttl": [
         queue("e"),

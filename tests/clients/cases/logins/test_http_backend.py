@@ -71,7 +71,7 @@ class Service(Case):
         self.explained("with the tag auth:http")
 
     def test_a_lasting_failure_grants_nothing_and_is_not_remembered(self) -> None:
-        self.serve(timeoutSeconds=1)
+        self.serve()
         faults: dict[str, str | int] = {"status 500": 500, "status 302": 302, "is neither": f"allowed {PASSWORD}", "4096 bytes": "allow" + " " * 5000}
         self.service.decide = lambda request: list(faults.values())[int(request.form["username"])]
         for number, reason in enumerate(faults):
@@ -100,7 +100,7 @@ class Service(Case):
         self.service.decide = lambda request: "allow" if request.endpoint == "user" else next(responses)
 
     def test_a_kafka_producer_outlasts_a_long_outage(self) -> None:
-        self.serve(cacheSeconds=0, timeoutSeconds=1)
+        self.serve(cacheSeconds=0)
         self.tenant.declare("log", {"x-queue-type": "stream"})
         with Kafka(self.login()) as client, ThreadPoolExecutor() as pool:
             client.publish()
@@ -113,7 +113,7 @@ class Service(Case):
             sent.result()
 
     def test_a_login_during_an_outage_gets_a_retriable_error(self) -> None:
-        self.serve(timeoutSeconds=1)
+        self.serve()
         self.service.decide = lambda request: 503 if request.endpoint == request.form["username"] else "allow management"
         for failing in "user", "vhost":
             self.assertEqual([self.mqtt(failing, PASSWORD).code, self.cluster.ask("GET", "vhosts", login=f"{failing}:a")[0]], [-1, 503])
@@ -136,7 +136,7 @@ class Service(Case):
         self.assertEqual(self.mqtt("ann", PASSWORD).code, 0)
 
     def test_a_client_error_fails_only_its_login(self) -> None:
-        self.serve(timeoutSeconds=1)
+        self.serve()
         self.service.decide = lambda request: 503 if request.endpoint == "vhost" else int(request.form["username"]) or "allow"
         self.assertEqual([self.mqtt(it, PASSWORD).code for it in ("0", "401", "404", "422")], [-1, 134, 134, 134])
         # The status names the first URL that has failed, which would be userUrl.

@@ -229,14 +229,14 @@ class Sessions(Case):
         began = time.monotonic()
         delayed = {
             "topic": "w",
-            "properties": properties("WILLMESSAGE", WillDelayInterval=3),
+            "properties": properties("WILLMESSAGE", WillDelayInterval=10),
         }
         self.mqtt("c", expiry=99, will=delayed | {"payload": "returned"}).vanish()
         self.mqtt(
             "c", 1, expiry=99, will=delayed | {"payload": "late", "retain": True}
         ).vanish()
         self.assertEqual(watcher.bodies(1), ["late"])
-        self.assertGreater(time.monotonic() - began, 2)
+        self.assertGreater(time.monotonic() - began, 9)
         watcher.subscribe("w")
         self.assertTrue(watcher.next().retain)
 

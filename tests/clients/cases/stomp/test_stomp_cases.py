@@ -147,8 +147,8 @@ class Frames(Case):
         self.assertIsNone(self.cluster.ready(self.host, "new"))
 
     def test_heartbeats_keep_an_idle_connection(self) -> None:
-        client = self.stomp(heartbeats=(1000, 1000), heart_beat_receive_scale=3)
-        time.sleep(5)
+        client = self.stomp(heartbeats=(4000, 4000), heart_beat_receive_scale=3)
+        time.sleep(20)
         client.do("send", "/topic/t", "x")
         self.assertEqual(
             [
