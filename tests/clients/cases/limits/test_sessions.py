@@ -135,7 +135,7 @@ class Sessions(Capped):
 
     def test_transient_messages(self) -> None:
         self.flood(10, self.login() + method(spec.Queue.Declare(queue="t")) + message("t", MIB) * (AN_EIGHTH // MIB))
-        self.wait_for_log("transient queues of this member hold more")
+        self.wait_for_log("transient queues of this member exceed their memory budget")
         self.assertGreater(self.held("transient-messages"), AN_EIGHTH * 0.9)
 
     def test_transient_messages_of_a_client_that_never_acknowledges(self) -> None:
