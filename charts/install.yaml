@@ -16,8 +16,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -39,8 +39,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 ---
 # Source: holdfast/templates/crds.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -48,7 +48,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.5.0"
+    holdfast.dev/chart: "0.6.0"
   name: messagequeueclusters.holdfast.dev
 spec:
   group: holdfast.dev
@@ -7275,7 +7275,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.5.0"
+    holdfast.dev/chart: "0.6.0"
   name: messagequeuebackups.holdfast.dev
 spec:
   group: holdfast.dev
@@ -8515,7 +8515,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.5.0"
+    holdfast.dev/chart: "0.6.0"
   name: messagequeuebackupschedules.holdfast.dev
 spec:
   group: holdfast.dev
@@ -9362,7 +9362,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.5.0"
+    holdfast.dev/chart: "0.6.0"
   name: messagequeuerestores.holdfast.dev
 spec:
   group: holdfast.dev
@@ -10935,7 +10935,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.5.0"
+    holdfast.dev/chart: "0.6.0"
   name: messagequeuerecoveries.holdfast.dev
 spec:
   group: holdfast.dev
@@ -11336,8 +11336,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 rules:
 - apiGroups: [holdfast.dev]
   resources: [messagequeueclusters]
@@ -11422,8 +11422,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 rules:
 - apiGroups: [""]
   resources: [nodes]
@@ -11459,8 +11459,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -11481,8 +11481,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -11505,8 +11505,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -11528,8 +11528,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -11551,8 +11551,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.5.0"
-    helm.sh/chart: holdfast-0.5.0
+    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: holdfast-0.6.0
 spec:
   replicas: 2
   revisionHistoryLimit: 3
