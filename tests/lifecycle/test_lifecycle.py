@@ -5,6 +5,7 @@ publisher uses AMQP 0-9-1 and a password, so the new protocols also read what th
 """
 
 import logging
+import re
 import time
 from contextlib import suppress
 from dataclasses import replace
@@ -20,6 +21,8 @@ from traffic import Flow, judge, message_of
 pytestmark = [pytest.mark.slow, pytest.mark.needs("provider", "haproxy")]
 
 PREVIOUS = ROOT / "target/previous/holdfast-broker"
+# Right after a release, PREVIOUS has this machine version too.
+[NEWEST] = map(int, re.findall(r"const NEWEST: .*\((\d+)\)", (ROOT / "broker/state/machines/src/version.rs").read_text()))
 REPORTS = ROOT / "target/reports/lifecycle"
 PROTOCOLS: dict[type[Client], list[str]] = {
     Amqp091: ["amqp", "amqps"],
@@ -74,7 +77,6 @@ class Lifecycle:
         self.serves("the previous release runs")
 
     def upgrade(self) -> None:
-        before = self.east.first.health()["machineVersion"]
         for member in self.members:
             member.binary = BROKER
             listeners: dict[str, dict[str, object]] = {name: {"listen": member.addresses[name]} for name in OPTIONAL}
@@ -84,7 +86,7 @@ class Lifecycle:
         for member in self.west.members:
             member.restart()
         self.rolling_restart("is upgraded")
-        until(lambda: self.east.first.health()["machineVersion"] > before, lambda: f"the machine version stays {before}: is PREVIOUS older?")
+        until(lambda: self.east.first.health()["machineVersion"] == NEWEST, lambda: f"the machine version stays below {NEWEST}")
         for flow in self.new:
             flow.consume()
         until(
