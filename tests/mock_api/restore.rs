@@ -522,3 +522,17 @@ async fn restore_jobs_set_resources_and_report_a_missing_pod() {
     let name = job["metadata"]["name"].as_str().expect("a name");
     assert!(message.contains(&format!("kubectl describe job {name} --namespace shop")), "{message}");
 }
+
+#[tokio::test]
+async fn a_cluster_does_not_start_empty_if_the_received_backup_is_unusable() {
+    let world = begun(json!({ "volumeSnapshots": ["a"] })).await;
+    snapshot(&world, "a", "b-1", true);
+    let error = Some("a queue has a gap".into());
+    world.brokers.set_restore(RestoreProgress { error, ..progress(RestoreState::Failed, 90) });
+    pass(&world).await;
+    pass(&world).await;
+    let said = world.message(ConditionType::Ready);
+    assert!(said.contains("unusable: a queue has a gap"), "{said}");
+    assert_eq!((world.bootstraps(), world.api.below(JOBS).len()), (0, 0));
+    assert!(!world.brokers.calls().contains(&"restore b-1 demo-0-0".to_owned()));
+}

@@ -452,4 +452,18 @@ mod tests {
         assert!(matches!(plan(&cutting, &observed, at(-9000)).step, BackupStep::Cut { .. }));
         assert!(matches!(plan(&cutting, &observed, at(301)).step, BackupStep::Abandon { .. }));
     }
+
+    #[test]
+    fn an_attempt_fails_if_a_snapshot_is_deleted_although_it_was_ready() {
+        let going = || Some(SnapshotFacts { ready_to_use: true, going: true, ..SnapshotFacts::default() });
+        for (phase, facts) in [("Cutting", going()), ("Finishing", going()), ("Finishing", None)] {
+            let recorded = json!([{ "name": "a", "member": "demo-0-0", "readyToUse": true }]);
+            let backup = backup(json!({ "phase": phase, "startedAt": CREATED, "attempt": 1, "snapshots": recorded }));
+            let snapshots = facts.into_iter().map(|facts| ("a".to_owned(), facts)).collect();
+            match plan(&backup, &ObservedBackup { snapshots, ..ObservedBackup::default() }, at(10)).step {
+                BackupStep::Abandon { why, again: Some(_) } => assert_eq!(why.reason, Reason::SnapshotFailed),
+                other => panic!("{phase}: {other:?}"),
+            }
+        }
+    }
 }

@@ -401,27 +401,4 @@ fn job_name(restore: &MessageQueueRestore, what: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_restore_does_not_time_out_when_the_operators_clock_is_behind() {
-        let restore: MessageQueueRestore = serde_json::from_value(json!({
-            "apiVersion": "holdfast.dev/v1alpha1", "kind": "MessageQueueRestore",
-            "metadata": { "name": "monday", "uid": "u", "creationTimestamp": "2026-11-23T03:00:00Z" },
-            "spec": {
-                "cluster": { "name": "demo" }, "from": { "backup": { "name": "nightly" } },
-                "queue": { "name": "orders", "newName": "orders-monday" },
-            },
-        }))
-        .expect("a restore");
-        let copies = Err(Blocker { reason: Reason::BackupMissing, message: "there is none".into() });
-        let observed = ObservedRestore { cluster: None, copies, archive: None, loaders: Default::default() };
-        let step = |now: &str| plan(&restore, &observed, now.parse().expect("a time")).step;
-        assert!(matches!(step("2026-11-22T03:00:00Z"), RestoreStep::Wait(_)));
-        assert!(matches!(step("2026-11-23T03:00:59Z"), RestoreStep::Wait(_)));
-        assert!(matches!(step("2026-11-23T03:01:00Z"), RestoreStep::GiveUp(_)));
-    }
-}
+mod tests;

@@ -1,6 +1,6 @@
 //! A new cluster that begins with an archive.
 
-use holdfast::broker_admin::{SourceProblem, Until};
+use holdfast::broker_admin::{RestoreProgress, RestoreState, SourceProblem, Until};
 
 use super::*;
 
@@ -132,4 +132,31 @@ async fn a_new_cluster_gets_the_offset_gap() {
     complete(&world);
     run(&world, 3).await;
     assert_eq!(world.brokers.offset_gap(), Some(0));
+}
+
+#[tokio::test]
+async fn a_member_that_bootstraps_the_cluster_from_an_archive_is_left_alone() {
+    let of_point = |point: u64| recovery(json!({ "store": store(SOURCE), "point": point }));
+    let world = new(json!({ "bootstrap": of_point(7) }));
+    run(&world, 5).await;
+    // Once it is done, it is too late for another point.
+    for (stage, point) in [(SourceStage::Founding, 7), (SourceStage::Done, 8)] {
+        world.brokers.change_source(FIRST, |source| source.stage = stage);
+        world.set_spec("bootstrap", of_point(point));
+        run(&world, 2).await;
+        assert_eq!(order(&world), Some((Until::Point(7), false)), "{stage:?}");
+        assert_eq!((calls(&world, "apply_source"), world.bootstraps()), (0, 0), "{stage:?}");
+    }
+}
+
+#[tokio::test]
+async fn no_archive_is_read_while_the_member_has_data_of_snapshots() {
+    let world = new(json!({ "bootstrap": { "recovery": { "volumeSnapshots": ["a"] } } }));
+    run(&world, 5).await;
+    world.set_spec("bootstrap", recovery(json!({ "store": store(SOURCE) })));
+    for (state, expected) in [(RestoreState::Building, None), (RestoreState::Failed, Some((Until::Latest, false)))] {
+        world.brokers.set_restore(RestoreProgress { backup: Some("b-1".into()), state, ..RestoreProgress::default() });
+        run(&world, 6).await;
+        assert_eq!((order(&world), world.bootstraps()), (expected, 0));
+    }
 }

@@ -20,9 +20,11 @@ mod bootstrap_guard;
 mod hand_over;
 mod member_removal;
 mod member_replacement;
+mod quorum_recovery;
 mod rolling_restart;
 mod standby;
 mod storage_class_change;
+mod zone_rebalancing;
 
 const ID: &str = "cluster-1";
 const FRESH: &str = "fresh";

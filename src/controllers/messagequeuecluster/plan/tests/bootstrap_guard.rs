@@ -59,6 +59,9 @@ fn disks_of_the_cluster_are_adopted_and_foreign_ones_refused() {
     let mut observed = seen(&mqc, started);
     health(&mut observed, 1).cluster_id = Some("stranger".into());
     assert!(matches!(decide(&mqc, &observed).guard, BootstrapGuard::Foreign(why) if why.contains("stranger")));
+    // Disks that agree with each other do not overrule the recorded id.
+    let observed = seen(&mqc, |n| Health { cluster_id: Some("stranger".into()), ..started(n) });
+    assert!(matches!(decide(&mqc, &observed).guard, BootstrapGuard::Foreign(why) if why.contains("stranger")));
 }
 
 /// A bootstrapped cluster of `joined` members that grows or shrinks to `wanted`. New members run and are blank.

@@ -49,6 +49,7 @@ fn a_hand_over_is_made_once_for_each_change_of_the_field() {
         (true, same, Some((id.as_str(), Closing)), None, Some(HandingOver)),
         (true, same, Some((id.as_str(), HandedOver)), None, None),
         (true, same, Some((id.as_str(), GivenUp)), None, Some(HandOverFailed)),
+        (true, same, Some((id.as_str(), TakenBack)), None, Some(HandOverFailed)),
         (false, same, Some((id.as_str(), Closing)), Some(HandOverStep::TakeBack), Some(HandingOver)),
         (false, same, Some((id.as_str(), HandedOver)), Some(HandOverStep::TakeBack), Some(HandingOver)),
         (false, same, Some((id.as_str(), TakenBack)), None, None),
@@ -119,5 +120,15 @@ fn a_cluster_that_has_stepped_down_is_neither_healed_nor_recovered() {
         member(&mut observed, 0).answer = alone.map(Ok);
         (1..3).for_each(|number| member(&mut observed, number).answer = Some(Ok(blank(number))));
         assert_eq!(decide(&mqc, &observed).recovery.is_some(), acts, "{stage:?}");
+    }
+}
+
+#[test]
+fn a_requested_restart_waits_until_the_last_point_is_stored() {
+    let (mqc, id) = armed();
+    for (stage, restarted) in [(Closing, None), (HandedOver, Some(1))] {
+        let mut observed = at(&mqc, Some((&id, stage)));
+        observed.requests.restarts.insert(1);
+        assert_eq!(decide(&mqc, &observed).removal.map(|removal| removal.member), restarted, "{stage:?}");
     }
 }

@@ -63,10 +63,11 @@ fn lose(observed: &mut ObservedCluster, number: u32) {
 /// Three of five members are a majority, so both lost members are replaced in turn.
 #[test]
 fn two_lost_members_of_five_do_not_wait_for_each_other() {
-    let table: [(&str, Option<u32>, Change, &str); 12] = [
+    let table: [(&str, Option<u32>, Change, &str); 13] = [
         ("both are lost", None, |_| (), "demo-3-0 Note"),
         ("its successor has not joined", Some(3), |_| (), "demo-5-0 has not joined yet"),
         ("its successor has joined", Some(3), |o| add(o, 5), "demo-3-0 Ask"),
+        ("a new operator finds it silent", Some(3), |o| (add(o, 5), o.lost.clear()).1, "if it does not return"),
         ("the second was lost first", Some(4), |o| add(o, 5), "demo-4-0 Ask"),
         ("queues that both had have no majority", Some(3), |o| (add(o, 5), leaderless(o)).1, "demo-3-0 Ask"),
         ("a roll waits for them", Some(3), |o| (add(o, 5), pod(o, 0).inputs = Some("old".into())).1, "demo-3-0 Ask"),

@@ -245,3 +245,13 @@ fn joined() -> MessageQueueCluster {
     mqc.status.as_mut().expect("a status").members = serde_json::from_value(members).expect("members");
     mqc
 }
+
+#[test]
+fn a_failing_member_that_is_part_of_the_quorum_is_needed_while_another_is_not_ready() {
+    let mqc = bootstrapped();
+    let mut observed = seen(&mqc, started);
+    let why_needed = |observed: &ObservedCluster| others_unready(&mqc.names(), &[0, 1, 2], observed, 2);
+    assert_eq!(why_needed(&observed), None);
+    pod(&mut observed, 1).ready = false;
+    assert_eq!(why_needed(&observed).as_deref(), Some("demo-1-0 is not ready"));
+}

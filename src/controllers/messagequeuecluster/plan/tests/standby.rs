@@ -66,7 +66,7 @@ fn promote_acts_only_when_it_is_changed_on_a_standby_that_follows() {
     let read = Some(SourceStep::Read { until: Until::Promoted, allow_partial: false });
     let withdraw = || Some(SourceStep::Withdraw);
     type Row = (&'static str, &'static str, fn(&mut Scene), Option<SourceStep>, Option<Reason>);
-    let table: [Row; 20] = [
+    let table: [Row; 22] = [
         ("following", "Never", |_| (), None, None),
         ("changed", "Failover", |_| (), apply(Failover), Some(Promoting)),
         ("forced", "ForcedFailover", |_| (), apply(ForcedFailover), Some(Promoting)),
@@ -120,6 +120,17 @@ fn promote_acts_only_when_it_is_changed_on_a_standby_that_follows() {
             },
             None,
             Some(StoreUnreachable),
+        ),
+        ("no point", "ForcedFailover", |s| s.source().stage = SourceStage::Reading, None, Some(Promoting)),
+        (
+            "the point is not exact",
+            "ForcedFailover",
+            |s| {
+                s.waits_with(ForcedFailover);
+                s.source().trouble = Some(SourceProblem::NeedsAllowPartial);
+            },
+            None,
+            Some(Reason::NeedsAllowPartial),
         ),
         ("then forced", "ForcedFailover", |s| s.waits_with(Failover), apply(ForcedFailover), Some(Promoting)),
         ("then reverted", "Never", |s| s.waits_with(Failover), withdraw(), None),
