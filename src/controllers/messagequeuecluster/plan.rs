@@ -186,14 +186,20 @@ pub fn plan(
     // A leaving member can do without its restart.
     let refused = observed.refused.iter().filter(|(step, _)| cluster.going.map(Disruption::Restart) != Some(**step));
     let mut held = Vec::from_iter(refused.map(|(_, why)| why.clone()).chain(roll.harm.clone()));
-    let (leave, leaving) = member_removal::leave(cluster, &status, observed, &roll, now);
+    let has_foreign_disk = matches!(guard, BootstrapGuard::Foreign(_));
+    // Another cluster's leader does not list our members, who would seem to have left with their replicas moved.
+    let has_foreign_quorum =
+        has_foreign_disk && observed.health().any(|(_, it)| it.quorum && it.cluster_id != status.cluster_id);
+    let (leave, leaving) =
+        if has_foreign_quorum { (None, None) } else { member_removal::leave(cluster, &status, observed, &roll, now) };
     held.extend(leaving);
     held.extend(roll.held.map(|message| Blocker { reason: Reason::RemovalHeld, message }));
     held.extend(lost_members(cluster, observed, now));
     held.extend(growths(cluster, observed));
     held.extend(disk_limit_during_growth::waiting(cluster, observed));
     held.extend(volume_auto_grow::awaited_restart(mqc, observed, now));
-    let (recovery, why_not) = quorum_recovery::recovery(cluster, observed, now);
+    let (recovery, why_not) =
+        if has_foreign_disk { (None, None) } else { quorum_recovery::recovery(cluster, observed, now) };
     held.extend(why_not);
     let removal = roll.removal.or_else(|| member_removal::pod_without_replicas(cluster, &status, observed));
     held.extend(restore.iter().map(|restore| &restore.state).filter(|b| b.reason != Reason::Restoring).cloned());

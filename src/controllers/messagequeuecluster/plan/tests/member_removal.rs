@@ -279,3 +279,12 @@ fn the_member_that_leaves_is_in_the_zone_with_the_most() {
         assert!(said.starts_with(&format!("demo-{expected}-0 is to leave the cluster")), "{what}: {said}");
     }
 }
+
+#[test]
+fn a_member_has_not_left_just_because_another_cluster_does_not_list_it() {
+    let (mqc, mut observed) = shrinking(2, Some(false), unlisted);
+    health(&mut observed, 2).quorum = false;
+    assert_eq!(decide(&mqc, &observed).leave.map(|leave| leave.step), Some(RemovalStep::NoteLeft));
+    (0..2).for_each(|number| health(&mut observed, number).cluster_id = Some("stranger".into()));
+    assert_eq!(decide(&mqc, &observed).leave, None);
+}

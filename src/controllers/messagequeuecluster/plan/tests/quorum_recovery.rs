@@ -17,3 +17,10 @@ fn no_recovery_is_forced_while_one_member_has_quorum() {
     health(&mut observed, 1).quorum = true;
     assert_eq!(decide(&bootstrapped(), &observed).recovery, None);
 }
+
+#[test]
+fn no_recovery_is_forced_on_the_disks_of_another_cluster() {
+    let mut observed = without_quorum();
+    (0..2).for_each(|number| health(&mut observed, number).cluster_id = Some("stranger".into()));
+    assert_eq!(decide(&bootstrapped(), &observed).recovery, None);
+}
