@@ -196,3 +196,21 @@ async fn a_queue_whose_replicas_have_all_diverged_is_recovered_while_the_others_
     offer("same-losses", 0..3);
     assert_eq!((passes(&world, 2).await.phase, applied(&world)), (RecoveryPhase::Recovering, 3));
 }
+
+/// The silent member may have the replica that makes a recovery unnecessary.
+#[tokio::test]
+async fn a_diverged_queue_is_not_recovered_while_a_member_is_silent() {
+    let world = World::new(json!({}));
+    world.settle().await;
+    world.brokers.set_recovery_plan(plan(None));
+    let orders = || Some(vec!["//orders".to_owned()].into());
+    let health = world.brokers.get("demo-0-0").expect("a broker");
+    world.brokers.set("demo-0-0", Health { diverged: orders(), diverged_without_quorum: orders(), ..health });
+    world.brokers.silence("demo-2-0");
+    ask(&world);
+    approve(&world, "abc");
+    let said = passes(&world, 3).await.conditions.remove(0).message;
+    assert!(said.contains("not all members respond") && recovery_calls(&world).is_empty(), "{said}");
+    world.api.remove(&format!("{PODS}demo-2-0"));
+    assert_eq!((passes(&world, 3).await.phase, recovery_calls(&world)), (RecoveryPhase::Pending, Vec::new()));
+}

@@ -40,7 +40,9 @@ impl Situation {
                 let diverged = observed.health().find(|(_, health)| health.diverged.is_some());
                 return diverged.map_or(Self::Served, |(_, health)| Self::Replaceable { member: health.name.clone() });
             }
-            if observed.members.values().any(|member| member.stateful_set.is_some() && member.health().is_none()) {
+            // `observed` has only the members with a pod. The status has all, and the UUIDs of those that have joined.
+            let responds = |name: &str| observed.health().any(|(_, health)| health.name == name);
+            if cluster.status_or_default().members.iter().any(|it| it.uuid.is_some() && !responds(&it.name)) {
                 return Self::Incomplete;
             }
         }
