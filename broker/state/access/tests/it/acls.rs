@@ -69,3 +69,42 @@ fn a_deleted_user_frees_its_part_of_the_clusters_limit() {
     meta.apply_unlogged(MetaCommand::DeleteUser { name: "ann".into() }).unwrap();
     meta.apply_unlogged(replacing("f", full)).unwrap();
 }
+
+#[test]
+fn each_acl_grants_only_its_own_operation() {
+    let table = [
+        (AclOperation::Create, Operation::Declare),
+        (AclOperation::Alter, Operation::Alter),
+        (AclOperation::AlterConfigs, Operation::AlterConfigs),
+        (AclOperation::Delete, Operation::Delete),
+        (Write, Operation::Publish),
+        (Read, Operation::Consume),
+    ];
+    let (mut meta, ann) = (with_ann(), Identity::stored("ann", &[]));
+    for (acl, granted) in table {
+        meta.apply_unlogged(replacing("ann", AclSet::from_iter([prefixed("t", acl)]))).unwrap();
+        let gate = Gate::new(&meta, &ann, "v").over_kafka(KafkaLogin::Authenticated);
+        for operation in table.iter().map(|(_, it)| *it).chain([Operation::Purge, Operation::Pause]) {
+            assert_eq!(
+                gate.allows(operation, Resource::kafka(Topic, "t")),
+                operation == granted,
+                "{acl:?} {operation:?}"
+            );
+        }
+        assert_eq!(gate.has_acl_on_some(Write, Topic), acl == Write);
+        assert!(!gate.has_acl_on_some(acl, Group));
+    }
+}
+
+#[test]
+fn only_an_authenticated_user_who_still_has_the_tag_administers_kafka() {
+    let (mut meta, tags) = (with_ann(), vec!["administrator".to_owned()]);
+    let ann = Identity::stored("ann", &tags);
+    let logins = [KafkaLogin::Authenticated, KafkaLogin::Anonymous, KafkaLogin::Http];
+    let administers =
+        |meta: &MetaMachine| logins.map(|it| Gate::new(meta, &ann, "v").over_kafka(it).administers_kafka());
+    assert_eq!(administers(&meta), [false; 3]);
+    let user = NewUser { name: "ann".into(), tags, ..Default::default() };
+    meta.apply_unlogged(MetaCommand::PutUser { user }).unwrap();
+    assert_eq!(administers(&meta), [true, false, false]);
+}

@@ -48,3 +48,12 @@ fn a_request_with_too_many_names_is_denied_the_rest_and_leaves_nothing_behind() 
     assert_eq!(request(&ann, &queues[9999..], 0, Decision::Allow), (1, 1));
     assert!(ann.delegation().unwrap().bytes() < 1000);
 }
+
+#[test]
+fn an_operation_without_a_decision_is_denied_and_the_error_says_so() {
+    let (meta, ann) = (MetaMachine::new(), ann());
+    let denial = |name| Gate::new(&meta, &ann, "v").admit(Operation::Consume, Resource::Queue(name)).unwrap_err();
+    assert_eq!(request(&ann, &["denied".to_owned()], 0, Decision::Deny), (1, 0));
+    assert!(denial("unknown").to_string().ends_with("no decision of the HTTP back end"));
+    assert!(denial("denied").to_string().starts_with("read access to queue 'denied'"));
+}
