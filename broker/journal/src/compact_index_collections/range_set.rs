@@ -79,6 +79,10 @@ impl RangeSet {
         range
     }
 
+    pub(crate) fn len(&self) -> u64 {
+        self.0.iter().map(|(start, end)| end - start).sum()
+    }
+
     fn run_from(&self, index: u64) -> Option<(u64, u64)> {
         let at = self.0.partition_point(|(_, end)| *end <= index);
         self.0.get(at).copied()

@@ -48,7 +48,7 @@ struct LogSlot {
     location: Option<Location>,
 }
 
-/// The bodies that a group must have. Those without a record so far were moved to a later segment, or lost.
+/// Bodies that a group must have. Those without a record so far were moved to a later segment, or lost.
 #[derive(Debug, Default)]
 struct ExpectedBodies {
     listed: RangeSet,
@@ -131,13 +131,24 @@ impl ReplayGroup {
                 }
             }
         }
-        self.expected.listed = expected.without(&RangeSet::range(0, up_to.saturating_add(1))).union(live);
+        self.expected.listed = expected.without(&RangeSet::range(0, up_to.saturating_add(1)));
+        self.expect_bodies(up_to, live);
         self.compacted = self.compacted.max(up_to);
+    }
+
+    /// Keeps the list only if a body may be missing, since a list with many gaps is as large as `bodies`. All bodies at
+    /// or below `up_to` must be in `live`.
+    fn expect_bodies(&mut self, up_to: u64, live: &RangeSet) {
+        if self.bodies.len() != live.len() || self.bodies.last().is_some_and(|last| last > up_to) {
+            self.expected.listed = self.expected.listed.union(live);
+        }
     }
 
     fn drop_bodies(&mut self, dead: &RangeSet) {
         dead.ranges().for_each(|(start, end)| self.bodies.remove(start, end));
-        self.expected.dead.extend(dead.ranges());
+        if self.expected.listed.last().is_some() {
+            self.expected.dead.extend(dead.ranges());
+        }
     }
 
     fn reset(&mut self, index: u64) {
@@ -207,17 +218,22 @@ impl ReplayGroup {
         self.replace_from(summary.last.saturating_add(1));
         self.bodies.keep_up_to(u64::MAX - 1, &summary.live_bodies);
         self.compact(summary.compacted, &summary.live_bodies);
-        self.expected.listed.clone_from(&summary.live_bodies);
+        self.expected = ExpectedBodies::default();
+        self.expect_bodies(u64::MAX, &summary.live_bodies);
         self.lose_entries(self.log.last().unwrap_or(0) + 1, summary.last);
         self.corruption = None;
     }
 
     /// Indexes of the group that should be on this disk but are not.
-    fn missing(&self, expected_bodies: &RangeSet) -> Vec<RangeInclusive<u64>> {
+    fn missing(&mut self) -> Vec<RangeInclusive<u64>> {
+        let expected_bodies = self.expected.take();
         let (mut intact, mut damaged) = (RangeSet::default(), RangeSet::default());
         for (index, body) in self.bodies.iter() {
-            let set = if body.is_some() { &mut intact } else { &mut damaged };
-            set.push(index, index + 1);
+            if body.is_none() {
+                damaged.push(index, index + 1);
+            } else if expected_bodies.last().is_some() {
+                intact.push(index, index + 1);
+            }
         }
         let mut missing = Ranges::default();
         for (start, end) in expected_bodies.without(&intact).union(&damaged).ranges() {
@@ -237,8 +253,7 @@ impl ReplayGroup {
     }
 
     fn finish<F: FileSystem>(mut self, fs: &F, key: RaftGroupKey) -> RecoveredGroup {
-        let expected_bodies = self.expected.take();
-        let missing = self.missing(&expected_bodies);
+        let missing = self.missing();
         if !missing.is_empty() {
             let corruption = self.suspect("entries or bodies in damaged blocks");
             corruption.missing = missing;
@@ -474,6 +489,20 @@ mod tests {
         ];
         assert_eq!(missing_after(&records[..3]), [2..=4, 6..=MANY]);
         assert!(missing_after(&records).is_empty());
+    }
+
+    #[test]
+    fn no_list_is_kept_while_all_bodies_are_found() {
+        let mut group = ReplayGroup::default();
+        (1..=5).for_each(|index| group.entry(index, LogSlot { term: 1, location: Some(Location::default()) }));
+        group.compact(5, &RangeSet::of(&[1, 3, 5]));
+        group.drop_bodies(&RangeSet::of(&[3]));
+        assert_eq!((group.bodies.len(), group.expected.listed.len(), group.expected.dead.len()), (2, 0, 0));
+    }
+
+    #[test]
+    fn a_body_above_the_prefix_does_not_hide_a_missing_one() {
+        assert_eq!(missing_after(&[bare(Kind::Body, 9), listing(Kind::Compact, 1, 1)]), [1..=1]);
     }
 
     #[test]
