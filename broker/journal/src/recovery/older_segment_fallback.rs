@@ -10,7 +10,7 @@ use crate::disk::filesystem::FileSystem;
 use crate::format::record::Record;
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name};
 use crate::maintenance::accounting::JOURNAL_KEY;
-use crate::reading::segment_scan::{ScanLimit, ScanPlan, Scanned, scan};
+use crate::reading::segment_scan::{ScanLimit, ScanPlan, Scanned, find_first_batch, scan};
 use crate::types::JournalError;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,9 +26,8 @@ fn is_copied(last: Option<&Scanned>, first: Option<&Scanned>) -> bool {
 
 struct ScannedSegment {
     own: SealedSegment,
-    /// Original size of the file.
-    made_bytes: u64,
-    older: Vec<SealedSegment>,
+    /// `None` if it is damaged.
+    header: Option<SegmentHeader>,
     scanned: Vec<Scanned>,
 }
 
@@ -53,8 +52,8 @@ impl<F: FileSystem> Recovery<F> {
         uncopied.insert(last);
         for sealed in listed.values().rev().take_while(|sealed| present.contains(&sealed.number)) {
             let has_a_copy_only = (sealed.first_sequence, sealed.last_sequence) == (last, last) && sealed.proven < last;
-            if !has_a_copy_only || self.scan_segment(sealed.number)?.is_some_and(|segment| !segment.scanned.is_empty())
-            {
+            let has_its_batch = |segment: ScannedSegment| segment.header.is_some() && !segment.scanned.is_empty();
+            if !has_a_copy_only || self.scan_segment(sealed.number)?.is_some_and(has_its_batch) {
                 break;
             }
             last -= 1;
@@ -103,9 +102,10 @@ impl<F: FileSystem> Recovery<F> {
         present: &BTreeSet<u32>,
     ) -> Result<Option<Vec<SealedSegment>>, JournalError> {
         for number in present.iter().rev() {
-            let Some(ScannedSegment { mut own, made_bytes, mut older, scanned }) = self.scan_segment(*number)? else {
+            let Some(ScannedSegment { mut own, header: Some(header), scanned }) = self.scan_segment(*number)? else {
                 continue;
             };
+            let SegmentHeader { file_bytes: made_bytes, mut older, .. } = header;
             let is_sound = |found: &Scanned| matches!(found, Scanned::Batch(batch) if batch.damaged.is_empty());
             let is_followed = own.last_sequence + 1 == newest.first_sequence && newest.file_bytes >= made_bytes;
             if !is_followed || !scanned.iter().all(is_sound) {
@@ -120,19 +120,24 @@ impl<F: FileSystem> Recovery<F> {
         Ok(None)
     }
 
-    /// Returns `None` if the header is damaged, or if the disk cannot open the file.
+    /// Returns `None` if the file has neither a valid header nor a batch, or if the disk cannot open it.
     fn scan_segment(&mut self, number: u32) -> Result<Option<ScannedSegment>, JournalError> {
         let name = segment_name(number);
         let Some(whole) = self.read_segment(number)? else { return Ok(None) };
         self.record_unreadable(&name, &whole, 0);
         let bytes = whole.bytes;
-        let Some(header) = SegmentHeader::decode(&bytes, &name)? else { return Ok(None) };
+        let header = SegmentHeader::decode(&bytes, &name)?;
+        let first = match &header {
+            Some(header) => Some((header.epoch, header.first_sequence)),
+            None => find_first_batch(&bytes, number, self.config.block_bytes),
+        };
+        let Some((epoch, first_sequence)) = first else { return Ok(None) };
         let plan = ScanPlan {
             number,
-            epoch: header.epoch,
-            block_bytes: header.block_bytes,
-            start: Some(header.stored_bytes()),
-            first_sequence: header.first_sequence,
+            epoch,
+            block_bytes: header.as_ref().map_or(self.config.block_bytes, |header| header.block_bytes),
+            start: header.as_ref().map(SegmentHeader::stored_bytes),
+            first_sequence,
             limit: ScanLimit::Open,
         };
         let mut scanned = Vec::new();
@@ -140,11 +145,11 @@ impl<F: FileSystem> Recovery<F> {
         let own = SealedSegment {
             number,
             end: end.cut as u32,
-            epoch: header.epoch,
-            first_sequence: header.first_sequence,
+            epoch,
+            first_sequence,
             last_sequence: end.last_sequence,
             proven: end.last_sequence,
         };
-        Ok(Some(ScannedSegment { own, made_bytes: header.file_bytes, older: header.older, scanned }))
+        Ok(Some(ScannedSegment { own, header, scanned }))
     }
 }

@@ -123,3 +123,21 @@ fn a_damaged_newest_header_hides_no_other_loss() {
         }
     }
 }
+
+/// Regression: the older of the two segments was deleted with all its messages.
+#[test]
+fn two_damaged_headers_lose_no_entry() {
+    for restarted in [false, true] {
+        let root = with_a_segment_gone(restarted);
+        let (_, expected) = open(damaged(root.path(), []).path(), 3);
+        let copy = damaged(root.path(), [9]);
+        let previous = copy.path().join("segment-0000000004.log");
+        let mut bytes = std::fs::read(&previous).expect("read");
+        bytes[9] ^= 1;
+        std::fs::write(&previous, bytes).expect("write");
+        for nonce in 3..5 {
+            let (recovered, contents) = open(copy.path(), nonce);
+            assert!(contents == expected, "start {nonce}: {:?}", recovered.findings);
+        }
+    }
+}
