@@ -290,6 +290,7 @@ impl<F: FileSystem> Recovery<F> {
         let mut ahead = listed.values().filter(|sealed| present.contains(&sealed.number));
         ahead.by_ref().take(FOOTERS_AHEAD).for_each(|sealed| self.read_ahead(sealed));
         let uncopied = self.uncopied(&newest, &listed, &present)?;
+        let before_gaps = self.before_unexplained_gaps(&newest, &listed);
         for sealed in listed.values() {
             if present.contains(&sealed.number) {
                 ahead.by_ref().take(1).for_each(|sealed| self.read_ahead(sealed));
@@ -300,6 +301,9 @@ impl<F: FileSystem> Recovery<F> {
                 let name = segment_name(sealed.number);
                 self.damage(&name, "the file is missing");
                 self.replay.lost(&format!("{name} is missing"));
+            }
+            if before_gaps.contains(&sealed.number) {
+                self.replay.suspect_all();
             }
         }
         let last_sequence = self.replay_newest(newest);

@@ -91,6 +91,21 @@ impl<F: FileSystem> Recovery<F> {
         Ok(listed)
     }
 
+    /// If the list of segments is lost, returns those that the next batch does not follow. It may have been removed, or
+    /// lost. Call this before the replay, which may find other losses.
+    pub(super) fn before_unexplained_gaps(
+        &self,
+        newest: &NewestSegment,
+        listed: &BTreeMap<u32, SealedSegment>,
+    ) -> BTreeSet<u32> {
+        if !self.replay.has_unattributed_loss() {
+            return BTreeSet::new();
+        }
+        let following = listed.values().skip(1).map(|sealed| sealed.first_sequence).chain([newest.first_sequence]);
+        let gaps = listed.values().zip(following).filter(|(sealed, next)| sealed.last_sequence + 1 < *next);
+        gaps.map(|(sealed, _)| sealed.number).collect()
+    }
+
     /// Takes the list of older segments from the header of the previous segment. Segments whose removal the previous
     /// segment announces are left out.
     ///

@@ -411,11 +411,17 @@ impl Replay {
 
     /// Called when whole batches are lost, so that their groups are unknown.
     pub(crate) fn lost(&mut self, why: &str) {
+        self.groups.values_mut().for_each(ReplayGroup::mark_uncertain);
+        self.lost = Some(why.to_owned());
+        self.suspect_all();
+    }
+
+    /// Called at each place where the last loss may have been. Earlier summaries do not make up for it.
+    pub(crate) fn suspect_all(&mut self) {
+        let Some(why) = &self.lost else { return };
         for group in self.groups.values_mut() {
-            group.mark_uncertain();
             group.suspect(why).unknown = true;
         }
-        self.lost = Some(why.to_owned());
         self.begun_since.clear();
     }
 

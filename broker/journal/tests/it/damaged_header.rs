@@ -141,3 +141,29 @@ fn two_damaged_headers_lose_no_entry() {
         }
     }
 }
+
+/// Regression: the group counted as intact without its last entry.
+#[test]
+fn a_summary_does_not_hide_the_loss_of_a_later_segment() {
+    let root = tempfile::tempdir().expect("a temporary directory");
+    let fs = RealFileSystem::new(root.path()).expect("a file system");
+    let (mut journal, _) = Journal::open(fs, small_config(1)).expect("open");
+    let fill = |journal: &mut Journal<RealFileSystem>, group: u64, count: usize| {
+        assert!((1..100).any(|index| write(journal, vec![entry(group, index)]) == count));
+    };
+    let key = test_key(1);
+    write(&mut journal, vec![Op::HardState { key, term: 1, vote: 1, commit: 0 }]);
+    fill(&mut journal, 7, 2);
+    assert_eq!(write(&mut journal, vec![Op::Destroy { key: test_key(7) }]), 1, "a summary replaces the first segment");
+    fill(&mut journal, 2, 2);
+    write(&mut journal, vec![entry(1, 1)]);
+    fill(&mut journal, 3, 3);
+    drop(journal);
+    let copy = damaged(root.path(), [9]);
+    std::fs::remove_file(copy.path().join("segment-0000000003.log")).expect("remove");
+    for nonce in 3..5 {
+        let group = open(copy.path(), nonce).0.groups.remove(0);
+        assert_eq!((group.key, group.entries.len()), (key, 0));
+        assert!(group.corruption.is_some_and(|found| found.unknown), "start {nonce}");
+    }
+}
