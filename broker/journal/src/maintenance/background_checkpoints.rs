@@ -12,7 +12,7 @@ use crate::disk::filesystem::FileSystem;
 use crate::format::checkpoint::{checkpoint_name, mark_for};
 use crate::format::record::{CheckpointMark, Record};
 use crate::format::segment::segment_name;
-use crate::maintenance::background_tasks::{CheckpointFile, TaskKind};
+use crate::maintenance::background_tasks::{CheckpointFile, FileStored, TaskKind};
 use crate::maintenance::keep_orphan_checkpoints::OrphanCheckpoints;
 use crate::types::{Batch, Checkpoint, CheckpointStored, JournalError, Op, RaftGroupKey};
 use crate::writing::writer::{Journal, added_bytes};
@@ -244,29 +244,19 @@ impl<F: FileSystem> Journal<F> {
 
     /// Called when a task has stored a checkpoint, or found the disk full. On a full disk, the previous checkpoint
     /// stays valid.
-    pub(crate) fn background_checkpoint_stored(
-        &mut self,
-        name: String,
-        stored: Result<(), JournalError>,
-    ) -> Result<(), JournalError> {
+    pub(crate) fn background_checkpoint_stored(&mut self, FileStored { name, is_stored }: FileStored) {
         let background = &mut self.scheduler.background;
         let Some((pending, _)) = background.storing.extract_if(.., |(_, storing)| *storing == name).next() else {
             background.gone.extend([format!("{name}.tmp"), name]);
-            return match stored {
-                Err(JournalError::NoSpace { .. }) | Ok(()) => Ok(()),
-                Err(error) => Err(error),
-            };
+            return;
         };
-        match stored {
-            Ok(()) => background.stored.push(pending),
-            Err(JournalError::NoSpace { .. }) => {
-                background.gone.extend([format!("{name}.tmp"), name]);
-                let Pending { key, id, .. } = pending;
-                self.scheduler.pending_report.checkpoints.push(CheckpointStored { key, id, stored: false });
-            }
-            Err(error) => return Err(error),
+        if is_stored {
+            background.stored.push(pending);
+        } else {
+            background.gone.extend([format!("{name}.tmp"), name]);
+            let Pending { key, id, .. } = pending;
+            self.scheduler.pending_report.checkpoints.push(CheckpointStored { key, id, stored: false });
         }
-        Ok(())
     }
 
     /// Called when a checkpoint was read back. If a newer checkpoint has become valid meanwhile, the newer one is read

@@ -52,7 +52,8 @@ pub(crate) struct CheckpointFile {
 /// The outcome for one [`CheckpointFile`].
 pub(crate) struct FileStored {
     pub name: String,
-    pub stored: Result<(), JournalError>,
+    /// False if the disk was full.
+    pub is_stored: bool,
 }
 
 pub(crate) enum TaskKind<F: FileSystem> {
@@ -133,7 +134,7 @@ impl<F: FileSystem> Outcome<F> {
         match self {
             Self::Sealed { footer_bytes, .. } => matches!(footer_bytes, Ok(0)),
             Self::Copied(copied) => matches!(copied.batch, Err(JournalError::NoSpace { .. })),
-            Self::Stored(Ok(files)) => files.iter().any(|it| matches!(it.stored, Err(JournalError::NoSpace { .. }))),
+            Self::Stored(Ok(files)) => files.iter().any(|it| !it.is_stored),
             _ => false,
         }
     }
@@ -191,7 +192,8 @@ fn store_all<F: FileSystem>(fs: &F, files: Vec<CheckpointFile>) -> Result<Vec<Fi
     let mut outcomes = Vec::new();
     for CheckpointFile { name, key, checkpoint } in files {
         match checkpoint::store(fs, &name, key, &checkpoint) {
-            stored @ (Ok(()) | Err(JournalError::NoSpace { .. })) => outcomes.push(FileStored { name, stored }),
+            Ok(()) => outcomes.push(FileStored { name, is_stored: true }),
+            Err(JournalError::NoSpace { .. }) => outcomes.push(FileStored { name, is_stored: false }),
             Err(error) => return Err(error),
         }
     }

@@ -263,9 +263,7 @@ impl<F: FileSystem> Journal<F> {
                 0 => self.scheduler.refused.push(sealing),
                 footer_bytes => self.accounting_mut().set_footer(sealing.number, footer_bytes),
             },
-            Outcome::Stored(files) => {
-                files?.into_iter().try_for_each(|it| self.background_checkpoint_stored(it.name, it.stored))?
-            }
+            Outcome::Stored(files) => files?.into_iter().for_each(|it| self.background_checkpoint_stored(it)),
             Outcome::ReadBack { key, mark, checkpoint } => self.was_read_back(key, mark, checkpoint),
             Outcome::Removed(findings) => {
                 self.scheduler.pending_report.findings.extend(findings);
