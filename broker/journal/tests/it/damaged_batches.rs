@@ -60,6 +60,13 @@ fn an_inspection_reads_the_intact_records_of_a_damaged_batch() {
 }
 
 #[test]
+fn an_inspection_reads_the_intact_bodies_of_a_damaged_batch() {
+    let body = |index: u64| Op::Body { key: test_key(1), index, payload: Bytes::from(format!("<body {index}>")) };
+    let (looked, ..) = found_after((1..=3).map(body).collect(), &["<body 2>"]);
+    assert_eq!(looked.bodies.iter().map(|(index, _)| *index).collect::<Vec<u64>>(), [1, 3]);
+}
+
+#[test]
 fn an_entry_replaced_by_a_damaged_one_does_not_come_back() {
     let ops = (1..=8).map(|index| entry(index, "old")).chain((5..=8).map(|index| entry(index, "new"))).collect();
     let (looked, ..) = found_after(ops, &["<new 5>", "<new 6>", "<new 7>", "<new 8>"]);

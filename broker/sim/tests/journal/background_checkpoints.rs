@@ -2,9 +2,10 @@
 //! the log names it. That record is the checkpoint's mark.
 
 use bytes::Bytes;
-use holdfast_journal::filesystem_conformance::{small_config, test_key};
+use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{
-    Batch, BatchId, CheckpointStored, FileSystem, InspectionDepth, Journal, JournalConfig, Op, Recovered, inspect,
+    Batch, BatchId, CheckpointStored, FileSystem, HoldingFileSystem, InspectionDepth, Journal, JournalConfig,
+    JournalError, Op, Recovered, inspect,
 };
 use holdfast_sim::disk::SimDisk;
 
@@ -203,4 +204,81 @@ fn a_damaged_group_keeps_its_checkpoint_until_it_is_destroyed() {
         deaths += 1;
     }
     assert!(deaths > 3, "{deaths} deaths");
+}
+
+#[test]
+fn a_failed_sync_of_a_checkpoint_is_final_and_keeps_the_previous_one() {
+    let disk = SimDisk::default();
+    let mut journal = begun(&disk, LARGE);
+    disk.fail_next_sync();
+    let done = journal.next_task().expect("a task").run();
+    assert!(matches!(journal.task_done(done), Err(JournalError::Io { .. })));
+    assert!(matches!(journal.maintenance_report(), Err(JournalError::Poisoned)));
+    assert!(matches!(journal.hold("backup"), Err(JournalError::Poisoned)));
+    drop(journal);
+    assert_eq!(checkpoint_after_power_loss(&disk), Some(5));
+}
+
+#[test]
+fn a_shutdown_stores_the_checkpoints_that_do_not_fit_into_the_log() {
+    let disk = SimDisk::default();
+    let (mut journal, _) = open(&disk, 1);
+    let machine = |group: u64| Bytes::from(vec![group as u8; LARGE]);
+    let checkpoint = |id: u64| Op::BackgroundCheckpoint {
+        key: test_key(id),
+        id,
+        index: 9,
+        term: 1,
+        conf: Bytes::new(),
+        machine: machine(id),
+    };
+    write(&mut journal, (1..=70).map(checkpoint).collect());
+    journal.finish_checkpoints(|| true).expect("store");
+    journal.close().expect("close");
+    disk.power_loss(&mut holdfast_sim::rng::Rng::new(3));
+    let groups = open(&disk, 2).1.groups;
+    assert_eq!(groups.len(), 70);
+    for group in groups {
+        assert_eq!(group.checkpoint.map(|found| found.machine), Some(machine(group.key.group)));
+    }
+}
+
+#[test]
+fn a_checkpoint_that_is_replaced_during_its_read_is_not_returned() {
+    let key = test_key(1);
+    let mut journal = begun(&SimDisk::default(), SMALL);
+    while run_task(&mut journal) {}
+    write(&mut journal, vec![Op::ReadBack { key }]);
+    let done = journal.next_task().expect("the read").run();
+    write(&mut journal, vec![Op::Checkpoint { key, index: 20, term: 1, conf: Bytes::new(), machine: Bytes::new() }]);
+    journal.task_done(done).expect("done");
+    while run_task(&mut journal) {}
+    let read = journal.maintenance_report().expect("maintenance").unwrap_or_default().read_back;
+    assert!(matches!(&read[..], [(_, Some(found))] if found.index == 20), "{read:?}");
+}
+
+fn checkpoint_file(disk: &SimDisk) -> String {
+    disk.list().expect("list").into_iter().find(|name| name.starts_with("checkpoint")).expect("a checkpoint")
+}
+
+#[test]
+fn a_start_does_not_use_a_changed_or_truncated_checkpoint() {
+    let disk = SimDisk::default();
+    drop(begun(&disk, LARGE));
+    let file = checkpoint_file(&disk);
+    for at in [0, 10, 50, LARGE] {
+        for copy in [edited(&disk, &file, |bytes| bytes[at] ^= 1), edited(&disk, &file, |bytes| bytes.truncate(at))] {
+            let group = open(&copy, 2).1.groups.remove(0);
+            assert!(group.checkpoint.is_none() && group.corruption.is_some_and(|found| found.checkpoint), "byte {at}");
+        }
+    }
+}
+
+#[test]
+fn no_hold_is_made_if_a_checkpoint_cannot_be_opened() {
+    let disk = SimDisk::default();
+    let journal = begun(&disk, LARGE);
+    disk.damage_inode(&checkpoint_file(&disk));
+    assert!(matches!(journal.hold("backup"), Err(JournalError::Io { .. })));
+    assert!(disk.holds().expect("list").is_empty());
 }

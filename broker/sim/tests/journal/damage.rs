@@ -289,6 +289,24 @@ fn a_group_rewritten_after_damage_is_whole_at_later_starts() {
     }
 }
 
+#[test]
+fn damage_that_a_snapshot_has_repaired_does_not_return_with_a_summary() {
+    let (_, disk) = with_a_damaged_entry();
+    let (mut journal, _) = Journal::open(disk.clone(), small_config(2)).expect("open");
+    let key = test_key(1);
+    let ops = vec![
+        Op::Checkpoint { key, index: 20, term: 2, conf: Bytes::new(), machine: Bytes::new() },
+        Op::Reset { key, index: 20, term: 2 },
+        Op::Compact { key, above: 0, up_to: 20, live: Vec::new() },
+        Op::Destroy { key: test_key(0) },
+        Op::Destroy { key: test_key(2) },
+    ];
+    journal.write(&Batch { id: BatchId(7), ops }).expect("write");
+    assert_eq!(journal.segment_count(), 1, "a summary replaces the damaged segment");
+    journal.close().expect("close");
+    assert_eq!(open(&disk, 3).0.groups[0].corruption, None);
+}
+
 /// Regression (seed 83 of the membership profile): peers had repaired a member's group. The next start marked the group
 /// as damaged again, because the bad segment was still there.
 #[test]

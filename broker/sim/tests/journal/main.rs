@@ -6,6 +6,7 @@ mod bad_inodes;
 mod cold_segments;
 mod crashes;
 mod damage;
+mod damage_while_running;
 mod disk_pressure;
 mod full_disk;
 mod long_lived_messages;

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use holdfast_journal::filesystem_conformance::{run_task, small_config, test_key};
 use holdfast_journal::{
-    Batch, BatchId, EntryReader, FileSystem, InspectionDepth, Journal, MaintenanceReport, Op, Recovered, StoredFile,
-    inspect,
+    Batch, BatchId, EntryReader, FileSystem, InspectionDepth, Journal, JournalError, MaintenanceReport, Op, Recovered,
+    StoredFile, inspect,
 };
 use holdfast_sim::disk::SimDisk;
 
@@ -309,4 +309,37 @@ fn a_damaged_batch_header_loses_nothing_that_the_footer_lists() {
     let (left, ..) = entries(&rotten(b"group 1, entry 3", 0), InspectionDepth::EveryByte);
     let lost: Vec<_> = all.iter().filter(|entry| !left.contains(entry)).collect();
     assert_eq!(lost, [&(1, 3)]);
+}
+
+/// Corrects the checksum of a segment's header or footer.
+fn correct_checksum(bytes: &mut [u8]) {
+    let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes[..8]), &bytes[12..]);
+    bytes[8..12].copy_from_slice(&crc.to_le_bytes());
+}
+
+#[test]
+fn a_footer_with_fewer_records_than_it_announces_is_a_loss() {
+    const RECORD_COUNT_AT: usize = 56;
+    let (disk, _) = sealed_disk();
+    let damaged = edited(&disk, &segments(&disk)[0], |bytes| {
+        let at = where_is(bytes, b"HFFOOTER").expect("a footer");
+        bytes[at + RECORD_COUNT_AT + 1] += 1;
+        correct_checksum(&mut bytes[at..]);
+    });
+    let (_, recovered) = open(&damaged);
+    assert!(recovered.forgetful && recovered.groups.iter().all(|group| group.corruption.is_some()));
+}
+
+#[test]
+fn a_segment_of_a_later_format_stops_the_start_and_stays() {
+    const VERSION_AT: usize = 16;
+    const HEADER_BYTES: usize = 56;
+    let (disk, _) = filled(1);
+    let later = edited(&disk, &segments(&disk)[0], |bytes| {
+        bytes[VERSION_AT] = 99;
+        correct_checksum(&mut bytes[..HEADER_BYTES]);
+    });
+    let refused = Journal::open(later.clone(), small_config(2)).map(drop);
+    assert!(matches!(refused, Err(JournalError::UnknownVersion { version: 99, .. })), "{refused:?}");
+    assert_eq!(segments(&later), segments(&disk));
 }
