@@ -33,7 +33,7 @@ jobs:
         with: {node-version: 20}
       - uses: mamba-org/setup-micromamba@v2
         with: {micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none}
-      # Otherwise .ci/run would link `target` into the cache of the tools.
+      # Otherwise .ci/run would compile in the cache of the tools.
       - run: mkdir -p target
       - uses: Swatinem/rust-cache@v2
         with: {cache-on-failure: true}
