@@ -1,12 +1,16 @@
 """Starts a broker on released data, for the `read.py` of each release.
 
 Each release has a folder here, named after its commit. To add one, use the broker of that commit:
-1. Start `holdfast-broker dev --data-dir data`, run the folder's `fill.py`, and stop the broker.
-2. Pack the data with `tar -cJf dev-data.tar.xz data`.
-3. Run the folder's `read.py` with an unpacked copy, and store its output as expected.json.
-4. Write `manifests.yaml` with what the release added to the kinds.
-5. Record its answers with broker/protocols/admin/tests/released/record.py, and add them to released.rs beside that folder.
-6. Write the commit into the file LAST. Upgrade tests start from it.
+1. List the stored forms that are new, from the constants of the release's machine version in broker/state/machines/src/version.rs.
+2. Write a `fill.py` that stores each form twice: before a checkpoint and the archive's last base, and after them. 32873dc4 is a model.
+3. Run it as its docstring says. It must leave dev-data.tar.xz with `data`, and archive.tar.xz with `archive` and `keys`.
+4. Check with `holdfast-broker journal inspect data/dev-0` that the checkpoints are where you meant them to be.
+5. Run the folder's `read.py` with an unpacked copy, check its output, and store that as expected.json. A cluster that is restored
+   from the archive must give the same, on any date. broker/program/node/tests/processes/released_formats.rs tests both.
+6. Write `manifests.yaml` with what the release added to the kinds.
+7. Record the admin API's responses with broker/protocols/admin/tests/released/record.py, and add them to released.rs beside that folder.
+8. Write the commit into the file LAST. Upgrade tests start from it.
+9. Name the machine version as released in docs/internals/architecture.md, "Upgrades".
 
 Each format of the archive has a folder too. To add one:
 1. Start `holdfast-broker dev --archive archive --keys-path keys`, and run the folder's `fill.py`.

@@ -17,7 +17,7 @@ fn r08a7e79() -> Value {
     answers
 }
 
-fn releases() -> [Value; 6] {
+fn releases() -> [Value; 7] {
     let recorded = |text| serde_json::from_str(text).expect("JSON");
     [
         r08a7e79(),
@@ -26,6 +26,7 @@ fn releases() -> [Value; 6] {
         recorded(include_str!("released/5c2e8d3b.json")),
         recorded(include_str!("released/a93be347.json")),
         recorded(include_str!("released/ee771676.json")),
+        recorded(include_str!("released/32873dc4.json")),
     ]
 }
 
