@@ -289,7 +289,7 @@ def use_default_dlq(cluster, vhost):
     """UseDefaultDlq for an existing queue, and ActiveMQ.DLQ with a first message."""
     with cluster.channel(vhost) as channel, cluster.openwire(vhost, "poisoner") as connection:
         channel.queue_declare("poisoned", durable=True)
-        # In this release, a queue can miss a change of its settings that immediately follows its declaration. The confirm rules that out.
+        # With this commit, a queue can miss a change of its settings that immediately follows its declaration. The confirm rules that out.
         publish(channel, "", "poisoned", "poison 0")
         connection.send(openwire.Destination("poisoned"), openwire.Message(b"poison 1"))
         reject_next(channel, "poisoned", requeue=False)

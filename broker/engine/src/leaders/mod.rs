@@ -10,6 +10,7 @@
 //! | `raft_proposals`, `entry_builder` | the groups led here; turns batches of commands into entries |
 //! | `proposal_linger`, `cross_queue_batching` | entries that wait for more commands |
 //! | `queue_reconciler` | keeps a group's queues and version in line with the metadata |
+//! | `pending_settings` | the settings that are proposed, and not yet applied |
 //! | `chosen_offset_gap` | applies the gap in offsets that a user has chosen for a recovery |
 //! | `dead_member_cleanup` | tells the groups, a few at a time, that a boot has ended |
 //! | `announce_and_resend` | tells gateways who leads, and what they have missed |
@@ -19,7 +20,7 @@
 //! | `assignments` | searches queues for the messages that consumers select |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `expiry_timers` | entries that let messages and queues expire while nothing else happens |
-//! | `stream_entry_merging` | the rules of streams; packs their chunks |
+//! | `stream_entry_merging` | packs the chunks of streams |
 //! | `merge_entries_on_followers` | followers build the same packs, so that these need not be sent |
 //! | `sparse_entry_repacking` | moves the last live messages out of old entries |
 //! | `repacking_space` | how much disk space that may take meanwhile |
@@ -52,6 +53,7 @@ pub(crate) mod message_peek;
 pub(crate) mod min_in_sync_replicas;
 pub(crate) mod oldest_message_age;
 mod peer_delivery_budget;
+mod pending_settings;
 mod proposal_linger;
 mod queue_counts;
 mod queue_reconciler;

@@ -2,8 +2,6 @@
 //!
 //! For each Raft group, this covers which queues exist, their settings, and the group's state machine version.
 
-use std::collections::BTreeMap;
-
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::meta::{MetaMachine, Placement, StreamRules, queue_settings};
 use holdfast_machines::queue::{QueueCommand, QueueLimits};
@@ -12,6 +10,7 @@ use holdfast_machines::{Machine, MachineVersion};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
+use crate::leaders::pending_settings::ExpectedQueues;
 
 /// The most groups that are brought in line with the metadata in one tick. A member may lead thousands of idle groups,
 /// and must not wake all of them at once.
@@ -67,45 +66,45 @@ impl Leaders {
         missing.flat_map(|queue| commands_to_create(meta, *queue)).collect()
     }
 
-    /// The commands that give a group's queues their settings and limits from the metadata. The settings and limits are
-    /// recorded as proposed. They also start the timers of queues whose restore is complete.
-    fn queues_to_configure(&mut self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
-        let (Some(meta), Some(machine)) = (cluster.metadata(), self.queue_machine(group, cluster)) else {
+    /// `None` if the group is not led here.
+    fn expected_queues<'a>(&'a self, group: RaftGroupId, cluster: &'a Cluster) -> Option<ExpectedQueues<'a>> {
+        let pending = if group == cluster.local.transient_group() {
+            &self.transient.pending_settings
+        } else {
+            &self.leaderships.led.get(&group)?.pending_settings
+        };
+        Some(ExpectedQueues { machine: self.queue_machine(group, cluster)?, pending })
+    }
+
+    /// The commands that give a group's queues their settings and limits from the metadata, and its streams their rules.
+    /// They also start the timers of queues whose restore is complete.
+    fn queues_to_configure(&self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
+        let (Some(meta), Some(expected)) = (cluster.metadata(), self.expected_queues(group, cluster)) else {
             return Vec::new();
         };
         if meta.version() < MachineVersion::QUEUE_LIMITS {
             return Vec::new();
         }
-        let restored =
-            machine.paused_queues().filter(|queue| meta.queue(*queue).is_some() && !meta.awaits_routes(*queue));
-        let started: Vec<QueueCommand> = restored.map(|queue| QueueCommand::StartTimers { queue }).collect();
-        // A member of an earlier release may have accepted the argument.
-        let ungrouped = machine.queues().filter(|(queue, _)| machine.grouping(*queue).is_none());
-        let grouped: Vec<QueueCommand> = ungrouped.filter_map(|(queue, _)| command_to_group(meta, queue)).collect();
-        let proposed = self.leaderships.led.get(&group).map(|leading| &leading.configured);
-        let changed = machine.queues().filter_map(|(queue, _)| {
-            let wanted = meta.settings_of(queue)?;
-            let applied = || machine.queue_settings(queue).zip(machine.queue_limits(queue));
-            let last = proposed.and_then(|proposed| proposed.get(&queue).copied()).or_else(applied);
-            (last != Some(wanted)).then_some((queue, wanted))
+        let configured = expected.ids().filter_map(|queue| {
+            let (settings, limits) = meta.settings_of(queue).filter(|it| expected.settings(queue) != Some(*it))?;
+            Some(QueueCommand::Configure { queue, settings, limits })
         });
-        let changed: BTreeMap<_, _> = changed.collect();
-        if let Some(leading) = self.leaderships.led.get_mut(&group) {
-            leading.configured.extend(&changed);
-        }
-        let command = |(queue, (settings, limits))| QueueCommand::Configure { queue, settings, limits };
-        changed
-            .into_iter()
-            .map(command)
-            .chain(started)
-            .chain(grouped)
-            .chain(self.streams_to_configure(group, cluster))
-            .collect()
+        let is_restored = |queue: &QueueId| meta.queue(*queue).is_some() && !meta.awaits_routes(*queue);
+        let started =
+            expected.paused().into_iter().filter(is_restored).map(|queue| QueueCommand::StartTimers { queue });
+        // A member of an earlier release may have accepted the argument.
+        let ungrouped = expected.ids().filter(|queue| expected.machine.grouping(*queue).is_none());
+        let grouped = ungrouped.filter_map(|queue| command_to_group(meta, queue));
+        let streams = meta.group(group).into_iter().flat_map(|info| &info.queues).filter_map(|&queue| {
+            let rules = meta.stream_rules(queue).filter(|it| expected.stream_rules(queue) != Some(*it))?;
+            Some(QueueCommand::ConfigureStream { queue, rules })
+        });
+        configured.chain(started).chain(grouped).chain(streams).collect()
     }
 
     /// The first commands of a new leader bring the group in line with the metadata. They also restart the time after
     /// which unused queues are deleted, because nobody could use the queues without a leader.
-    pub(super) fn commands_of_new_leader(&mut self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
+    pub(super) fn commands_of_new_leader(&self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
         let mut commands: Vec<QueueCommand> = self.version_to_follow(group, cluster).into_iter().collect();
         commands.extend(self.queues_to_create(group, cluster));
         commands.extend(self.queues_to_configure(group, cluster));

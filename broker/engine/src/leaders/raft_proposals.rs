@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use holdfast_machines::codec::{Batch, CheckedBatch, DecodeError, Origin};
 use holdfast_machines::ids::{BootId, MemberId, QueueId, RaftGroupId};
-use holdfast_machines::meta::{MetaCommand, StreamRules};
-use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings};
+use holdfast_machines::meta::MetaCommand;
+use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueMachine};
 use holdfast_machines::time::Instant;
 use holdfast_machines::{AnyEffect, AnyMachine, impossible, invariant};
 use holdfast_replica::ProposeError;
@@ -22,6 +22,7 @@ use crate::io::Severity;
 use crate::leaders::Leaders;
 use crate::leaders::announce_and_resend::reply_not_leader;
 use crate::leaders::entry_builder::{CommandKinds, PendingEntry};
+use crate::leaders::pending_settings::PendingSettings;
 use crate::leaders::proposal_linger::{LingerInputs, LingerReason};
 
 /// The most payload bytes of a group that may wait until the replica host, which runs this member's Raft groups,
@@ -50,10 +51,7 @@ pub(crate) struct LedRaftGroup {
     /// Payloads that the replica host could not accept yet.
     refused: VecDeque<Bytes>,
     refused_bytes: usize,
-    /// The last proposed settings and limits of the group's queues. The group may not have applied them yet.
-    pub(super) configured: BTreeMap<QueueId, (QueueSettings, QueueLimits)>,
-    /// The same for the rules of its streams.
-    pub(super) stream_rules: BTreeMap<QueueId, StreamRules>,
+    pub(super) pending_settings: PendingSettings,
 }
 
 struct TimedEntry {
@@ -201,7 +199,10 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        if !commands.is_empty() {
+        if !commands.is_empty()
+            && let Some(leading) = self.leaderships.led.get_mut(&group)
+        {
+            commands.iter().for_each(|command| leading.pending_settings.record(command));
             self.collect(group, Batch { origin: None, commands }, cluster, cx);
         }
     }
@@ -521,6 +522,9 @@ impl Leaders {
             leading.applied_at = cx.now;
             leading.in_flight.take_if(|proposed| *proposed <= index);
             leading.change_in_flight.take_if(|proposed| *proposed <= index);
+            if leading.entry.is_none() && leading.refused.is_empty() && leading.in_flight.is_none() {
+                leading.pending_settings = PendingSettings::default();
+            }
             if let Some(timed) = leading.timed.take_if(|timed| timed.index <= index) {
                 cx.commit_latency.observe(cx.now.since(timed.proposed_at), cx.now);
             }

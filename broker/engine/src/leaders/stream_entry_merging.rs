@@ -1,8 +1,5 @@
 //! Merges the many small Raft log entries of a stream into large ones, on the stream's leader.
 //!
-//! This module also reads the settings of streams from the cluster's metadata, and applies them to the streams that
-//! this member leads.
-//!
 //! A merged entry is a *pack*, and has all messages of one *chunk*, a range of consecutive offsets.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -79,21 +76,6 @@ impl StreamPacker {
 }
 
 impl Leaders {
-    /// The commands that give a group's streams their rules from the metadata. The rules are recorded as proposed.
-    pub(super) fn streams_to_configure(&mut self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
-        let machine = cluster.replicas.hosts().and_then(|host| host.machine(group)?.queue());
-        let (Some(meta), Some(machine)) = (cluster.metadata(), machine) else { return Vec::new() };
-        let (Some(info), Some(leading)) = (meta.group(group), self.leaderships.led.get_mut(&group)) else {
-            return Vec::new();
-        };
-        let changed = info.queues.iter().filter_map(|&queue| {
-            let rules = meta.stream_rules(queue)?;
-            let last = leading.stream_rules.insert(queue, rules).or_else(|| Some(machine.stream(queue)?.rules()));
-            (last != Some(rules)).then_some(QueueCommand::ConfigureStream { queue, rules })
-        });
-        changed.collect()
-    }
-
     /// The command that an entry with this stamp needs, if a stream is about to skip offsets. The bootstrap member of a
     /// restored cluster has no cluster time until other members have joined, so its stamps show the time of the backup.
     pub(super) fn clock_for_jump(

@@ -18,6 +18,7 @@ use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::Severity;
 use crate::leaders::Leaders;
+use crate::leaders::pending_settings::PendingSettings;
 use crate::leaders::queue_reconciler::commands_to_create;
 
 const SWEEP_MIN: usize = 256;
@@ -53,6 +54,7 @@ pub(crate) struct TransientHost {
     last_large: Option<MessageRef>,
     /// The commands of this round.
     entry: EntryBuilder,
+    pub(super) pending_settings: PendingSettings,
 }
 
 impl TransientHost {
@@ -231,6 +233,7 @@ impl Leaders {
 
     /// Adds a command of this member itself to its transient queues.
     pub(crate) fn transient_command(&mut self, command: QueueCommand) {
+        self.transient.pending_settings.record(&command);
         self.transient_batch(&Batch { origin: None, commands: vec![command] });
     }
 
@@ -270,6 +273,7 @@ impl Leaders {
         let mut effects =
             last_fallback_time.map_or_else(Vec::new, |last| self.transient.apply(EntryBuilder::new(), last));
         effects.extend(self.transient.apply(entry, stamp));
+        self.transient.pending_settings = PendingSettings::default();
         for effect in effects {
             self.route_effect(group, 0, effect, cluster, cx);
         }

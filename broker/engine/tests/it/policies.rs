@@ -1,6 +1,7 @@
 //! Policies that change while their queues are in use.
 
-use crate::test_cluster::{Cluster, bind, short};
+use crate::test_cluster::timing::Timing;
+use crate::test_cluster::{Cluster, bind, declare, short};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, QueueReport};
 use holdfast_machines::MachineVersion;
@@ -65,6 +66,11 @@ fn confirms_follow_a_changed_min_in_sync_replicas_policy() {
     assert_eq!(client.declare(&mut cluster, "q"), (4, 0), "what was confirmed, and nothing of what was refused");
 }
 
+fn dead_letter_policy() -> AdminAction {
+    let target = [("dead-letter-exchange", Value::string("")), ("dead-letter-routing-key", Value::string("dead"))];
+    put(PolicyKind::User, "^q", target.into())
+}
+
 #[test]
 fn a_dead_letter_policy_applies_to_the_very_next_rejection() {
     for at in 0..3 {
@@ -76,13 +82,37 @@ fn a_dead_letter_policy_applies_to_the_very_next_rejection() {
         client.publish(&mut cluster, "q", "poison");
         client.consume(&mut cluster, "q", "c", false);
         let tag = client.receive(&mut cluster).tag;
-        let target = [("dead-letter-exchange", Value::string("")), ("dead-letter-routing-key", Value::string("dead"))];
-        assert_eq!(cluster.admin(at, put(PolicyKind::User, "^q$", target.into())), Ok(AdminReply::Done));
+        assert_eq!(cluster.admin(at, dead_letter_policy()), Ok(AdminReply::Done));
         client.nack(&mut cluster, tag, false);
         cluster.settle();
         cluster.run(Duration::from_secs(1));
         assert_eq!(client.declare(&mut cluster, "dead"), (1, 0), "with the client at member {at}");
     }
+}
+
+/// The declarations are spread out, so that the policy finds their queues in each stage of their creation.
+#[test]
+fn a_policy_reaches_queues_whose_creation_is_under_way() {
+    const QUEUES: u32 = 16;
+    let mut cluster = Cluster::ready(3);
+    let mut counter = cluster.client(0);
+    counter.declare(&mut cluster, "dead");
+    let mut clients: Vec<_> = (0..QUEUES).map(|number| (format!("q{number}"), cluster.client(0))).collect();
+    cluster.timing = Some(Timing::new(Duration::from_millis(40), 500));
+    for (queue, client) in &mut clients {
+        client.send(&mut cluster, 1, declare(queue, true, false));
+        client.publish(&mut cluster, queue, "poison");
+        cluster.run(Duration::from_millis(15));
+    }
+    assert_eq!(cluster.admin(0, dead_letter_policy()), Ok(AdminReply::Done));
+    for (queue, client) in &mut clients {
+        assert!(matches!(client.method(&mut cluster).1, Method::QueueDeclareOk { .. }));
+        client.consume(&mut cluster, queue, "c", false);
+        let tag = client.receive(&mut cluster).tag;
+        client.nack(&mut cluster, tag, false);
+    }
+    cluster.run(Duration::from_secs(1));
+    assert_eq!(counter.declare(&mut cluster, "dead"), (QUEUES, 0));
 }
 
 fn alternate(exchange: &str) -> AdminAction {
