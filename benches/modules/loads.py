@@ -6,7 +6,7 @@ import queue
 import re
 import subprocess
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -137,9 +137,9 @@ class PerfTest:
 
     @classmethod
     @contextlib.contextmanager
-    def started(cls, log: Path) -> Iterator["PerfTest"]:
+    def started(cls, log: Path, java_options: Sequence[str] = ()) -> Iterator["PerfTest"]:
         libraries = subprocess.check_output([programs.PERF_TEST, "--class-path"], text=True).strip()
-        with talking(["java", "-Duser.language=en", "-cp", libraries, programs.GENERATORS / "PerfTests.java"], log) as talk:
+        with talking(["java", *java_options, "-Duser.language=en", "-cp", libraries, programs.GENERATORS / "PerfTests.java"], log) as talk:
             yield cls(talk)
 
     @contextlib.contextmanager

@@ -62,6 +62,7 @@ class Bench:
     rest_seconds: int
     folder: Path
     ending: contextlib.ExitStack
+    java_options: tuple[str, ...] = ()
     perf_test: PerfTest | None = None
     known_to_java: set[Load] = field(default_factory=set)
 
@@ -129,7 +130,7 @@ def with_go(load: Load) -> Turn:
 
 def with_perf_test(load: Load) -> Turn:
     def turn(bench: Bench, cluster: Cluster) -> Sample:
-        bench.perf_test = bench.perf_test or bench.ending.enter_context(PerfTest.started(bench.folder / "perf-test.log"))
+        bench.perf_test = bench.perf_test or bench.ending.enter_context(PerfTest.started(bench.folder / "perf-test.log", bench.java_options))
         times = 1 if load in bench.known_to_java else NEW_WARM_UP if bench.known_to_java else FIRST_WARM_UP
         if cluster.peer is not Peer.FLOOR:
             bench.known_to_java.add(load)

@@ -2,9 +2,7 @@
 
 import contextlib
 import os
-import shutil
 import statistics
-import tempfile
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -25,35 +23,13 @@ NAMES = {Peer.HOLDFAST: "Holdfast", Peer.OTHER: "other", Peer.RABBITMQ: "RabbitM
 OTHERS = {Peer.RABBITMQ: clusters.rabbitmq, Peer.NATS: clusters.nats, Peer.FLOOR: clusters.floor}
 CHART = REPORTS / "bench-peers.svg"
 LABEL_WIDTH, CELL_WIDTH = 52, 30
-# The target for each ratio to the second build.
-NO_REGRESSION = 0.97
-
-
-def program_of(peer: Peer, given: Given) -> str:
-    return str(given.other if peer is Peer.OTHER else given.broker)
-
-
-def start_build(peer: Peer, program: str, folder: Path, ending: contextlib.ExitStack) -> Cluster:
-    return replace(Members(program, folder, clusters.MEMBERS, ending).cluster, peer=peer)
 
 
 def start(peer: Peer, given: Given, folder: Path, ending: contextlib.ExitStack) -> Cluster:
     folder.mkdir()
     if peer in OTHERS:
         return ending.enter_context(OTHERS[peer](folder))
-    return start_build(peer, program_of(peer, given), folder, ending)
-
-
-@contextlib.contextmanager
-def started_again(builds: list[Peer], given: Given, folder: Path) -> Iterator[dict[Peer, Cluster]]:
-    """New, paused clusters. Each runs a new copy of its binary, since speed depends on where its pages lie in memory."""
-    with tempfile.TemporaryDirectory(dir=folder) as own, contextlib.ExitStack() as ending:
-        started = {}
-        for peer in builds:
-            Path(own, peer).mkdir()
-            started[peer] = start_build(peer, shutil.copy(program_of(peer, given), f"{own}/{peer}-broker"), Path(own, peer), ending)
-            started[peer].pause()
-        yield started
+    return replace(Members(given.other if peer is Peer.OTHER else given.broker, folder, clusters.MEMBERS, ending).cluster, peer=peer)
 
 
 def take_turns(part: Part, bench: Bench, players: list[Cluster], rounds: int) -> dict[Peer, list[Sample]]:
@@ -98,7 +74,7 @@ def show(name: str, part: Part, samples: dict[Peer, list[Sample]]) -> list[chart
     for peer in filter(samples.__contains__, (part.peers[0], Peer.OTHER)):
         for ratio in part.ratios:
             ratios = list(map(ratio.of, values(Peer.HOLDFAST, ratio.metric), values(peer, ratio.metric)))
-            target = NO_REGRESSION if peer is Peer.OTHER else ratio.at_least
+            target = None if peer is Peer.OTHER else ratio.at_least
             report(f"{name}: {ratio.words}, beside {NAMES[peer]}", ratios, "times", at_least=target)
             if peer is not Peer.OTHER:
                 bars.append(chart.Bar(f"{part.title}: {ratio.words} ({NAMES[peer]})", ratios))
@@ -127,16 +103,7 @@ def comparing(given: Given, folder: Path) -> Iterator[Measure]:
         given.clusters = {peer: cluster.description for peer, cluster in started.items()}
 
         def measure(name: str, _: Path) -> None:
-            part = PARTS[name]
-            samples = take_turns(part, bench, [started[peer] for peer in players[name]], given.rounds)
-            for number in range(1, 1 if part.after_rest else given.starts):
-                # Neither build may gain from starting or running first.
-                order = -1 if number % 2 else 1
-                with started_again(ours[::order], given, folder) as fresh:
-                    more = take_turns(part, bench, [(started | fresh)[peer] for peer in players[name][::order]], given.rounds)
-                for peer, found in more.items():
-                    samples[peer] += found
-            bars.extend(show(name, part, samples))
+            bars.extend(show(name, PARTS[name], take_turns(PARTS[name], bench, [started[peer] for peer in players[name]], given.rounds)))
 
         yield measure
     cpu = {figure.what: figure.value for figure in FIGURES}
@@ -150,7 +117,6 @@ def comparing(given: Given, folder: Path) -> Iterator[Measure]:
 
 OPTIONS = [
     Option("rounds", 3, "turns of each cluster in each part"),
-    Option("starts", 1, "of Holdfast's clusters in each part, each with all rounds; one is too few to compare two builds"),
     Option("seconds", 5, "that are measured in a turn"),
     Option("warm-up", 2, "seconds before them; more when PerfTest has a new load"),
     Option("backlog", 1_000_000, "messages in the part backlog"),
