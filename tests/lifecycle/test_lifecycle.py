@@ -96,7 +96,7 @@ class Lifecycle:
             if flow.kind is Mqtt:
                 self.feed(flow)
             flow.publish(flow.kind, flow.target)
-        self.serves(f"the machine version is above {before}")
+        self.serves(f"the machine version is {NEWEST}")
 
     def rolling_restart(self, result: str) -> None:
         for member in self.east.members:
