@@ -100,7 +100,8 @@ class Service(Case):
         self.service.decide = lambda request: "allow" if request.endpoint == "user" else next(responses)
 
     def test_a_kafka_producer_outlasts_a_long_outage(self) -> None:
-        self.serve(cacheSeconds=0)
+        # The member gives up after six of these timeouts. That must come before the test's client stops waiting.
+        self.serve(cacheSeconds=0, timeoutSeconds=2)
         self.tenant.declare("log", {"x-queue-type": "stream"})
         with Kafka(self.login()) as client, ThreadPoolExecutor() as pool:
             client.publish()
