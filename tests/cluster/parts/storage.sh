@@ -54,7 +54,9 @@ start_storage_controllers() {
   start_server snapshot-controller "$BIN/snapshot-controller" --kubeconfig="$ROOT/storage.kubeconfig" \
     --feature-gates=CSIVolumeGroupSnapshot=false --retry-interval-start=200ms --retry-interval-max=2s
   # A call that hangs is abandoned after 5 s and repeated, so that a repaired driver is used again within seconds.
-  start_server csi-snapshotter "$BIN/csi-snapshotter" --kubeconfig="$ROOT/storage.kubeconfig" \
+  # If the sidecar's watch lags behind its own writes, it stops asking whether a snapshot is ready until its next
+  # resync. By default, that takes 15 minutes.
+  start_server csi-snapshotter "$BIN/csi-snapshotter" --kubeconfig="$ROOT/storage.kubeconfig" --resync-period=5s \
     --feature-gates=CSIVolumeGroupSnapshot=false --csi-address="$STORAGE/csi.sock" --timeout=5s --retry-interval-start=200ms --retry-interval-max=2s
 }
 
