@@ -74,7 +74,7 @@ def say(text: str) -> None:
 def executable(path: str) -> str:
     """Checks for argparse that `path` is a program that can be started."""
     if shutil.which(path) is None:
-        raise argparse.ArgumentTypeError(f"{path} is not a program: build one, or leave out BROKER= to have it built")
+        raise argparse.ArgumentTypeError(f"{path} is not a program: check the path, or build it first")
     return path
 
 
