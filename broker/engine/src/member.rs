@@ -184,6 +184,12 @@ impl Member {
         InputBudget::of_bytes(self.cx.window.scale(self.cx.window.scale(ROUND_BYTES)))
     }
 
+    /// Call this before a round with the time that the member itself adds to a client's round trip: outputs wait until
+    /// their round ends, and inputs until theirs begins. Consumers are not taken for slow because of it.
+    pub fn set_client_delay(&mut self, delay: Duration) {
+        self.cx.client_delay = delay;
+    }
+
     fn dispatch(&mut self, input: Input) {
         match input {
             Input::ClientConnected { conn, peer, tls_subject, plain_port } => {

@@ -52,6 +52,8 @@ pub(crate) struct Cx {
     /// For how many milliseconds this member did not do what was due, because its process got no processor time or was
     /// busy with one thing.
     pub(crate) still_ms: Meter,
+    /// See [`Member::set_client_delay`](crate::Member::set_client_delay).
+    pub(crate) client_delay: Duration,
     /// How much a round may take on. It shrinks while ticks are late.
     pub(crate) window: ConcurrencyWindow,
     /// How many logins may be under way, and how many idle groups may be woken for one purpose.
@@ -64,6 +66,7 @@ impl Cx {
     pub(crate) fn new(config: MemberConfig, seed: u64, now: Instant, wall_ms: u64) -> Self {
         let (outputs, metrics) = (VecDeque::new(), Metrics::default());
         Self {
+            client_delay: Duration::ZERO,
             window: ConcurrencyWindow::new(config.replication.window),
             concurrency: ConcurrencyWindow::new(config.replication.window),
             config,

@@ -23,6 +23,10 @@ impl InputBudget {
         Self { inputs: ROUND_INPUTS, bytes }
     }
 
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub fn has_capacity(&self) -> bool {
         self.inputs > 0 && self.bytes > 0
     }

@@ -15,6 +15,8 @@ const MESSAGES_PER_READ: u64 = 20;
 struct Worker {
     client: Client,
     time_per_message: Duration,
+    /// How long its acknowledgements wait for the member's core.
+    ack_delay: Duration,
     /// Delivery tags, each with the time at which its work is done.
     working: VecDeque<(Instant, u64)>,
 }
@@ -51,7 +53,8 @@ impl Flood {
         let mut client = self.cluster.client(0);
         client.qos(&mut self.cluster, prefetch);
         client.consume(&mut self.cluster, "q", "worker", false);
-        Self { worker: Some(Worker { client, time_per_message, working: VecDeque::new() }), ..self }
+        let worker = Worker { client, time_per_message, ack_delay: Duration::ZERO, working: VecDeque::new() };
+        Self { worker: Some(worker), ..self }
     }
 
     fn stored(&self) -> u64 {
@@ -87,7 +90,7 @@ impl Worker {
             let begins = self.working.back().map_or(cluster.now, |(done, _)| *done);
             self.working.push_back((begins + self.time_per_message, delivery_tag));
         }
-        let done = self.working.partition_point(|(done, _)| *done <= cluster.now);
+        let done = self.working.partition_point(|(done, _)| *done + self.ack_delay <= cluster.now);
         self.working.drain(..done).for_each(|(_, tag)| self.client.ack(cluster, tag, false));
         done as u64
     }
@@ -129,14 +132,20 @@ fn a_slow_consumer_does_not_slow_a_publisher() {
 
 #[test]
 fn a_consumer_that_only_the_flood_makes_late_gets_its_pace_back() {
-    let mut flood = Flood::new(0, 20).with_worker(10, Duration::ZERO);
-    let tenths = (0..40).map(|_| {
-        let is_flooded = flood.sent == 0 || flood.cluster.member(0).counters().published - flood.stored() > 500;
-        flood.worker.as_mut().unwrap().time_per_message = Duration::from_millis(if is_flooded { 3 } else { 0 });
-        flood.run(SECOND / 10).consumed
-    });
-    let tenths: Vec<u64> = tenths.collect();
-    assert!(tenths[30..].iter().sum::<u64>() > 500, "{tenths:?}");
+    // In the second case, the member is short of CPU, and its clients wait for its rounds.
+    for (late_ms, client_delay_ms) in [(3, 0), (0, 1_500)] {
+        let mut flood = Flood::new(0, 20).with_worker(10, Duration::ZERO);
+        let tenths = (0..60).map(|_| {
+            let is_flooded = flood.sent == 0 || flood.cluster.member(0).counters().published - flood.stored() > 500;
+            let in_flood = |ms| Duration::from_millis(if is_flooded { ms } else { 0 });
+            let worker = flood.worker.as_mut().unwrap();
+            (worker.time_per_message, worker.ack_delay) = (in_flood(late_ms), in_flood(client_delay_ms));
+            flood.cluster.member_mut(0).set_client_delay(in_flood(client_delay_ms));
+            flood.run(SECOND / 10).consumed
+        });
+        let tenths: Vec<u64> = tenths.collect();
+        assert!(tenths[50..].iter().sum::<u64>() > 500, "{late_ms} ms: {tenths:?}");
+    }
 }
 
 #[test]

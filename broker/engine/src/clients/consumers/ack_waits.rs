@@ -16,12 +16,16 @@ use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 
-/// Each verdict rests on this many ticks. The consumers must have waited at [`MIN_WAITS`] of them.
+/// Each verdict rests on this many ticks. If they are late, it comes after [`VERDICT_WITHIN`], before the last one
+/// expires.
 const SAMPLES: u32 = 10;
-const MIN_WAITS: u32 = 3;
+const VERDICT_WITHIN: Duration = Duration::from_millis(500);
+/// The consumers must have waited at this share of the ticks.
+const MIN_WAITS_PERCENT: u32 = 30;
 /// A consumer that takes longer for a message, without its waits, is slow. No publisher gives way to it.
 const FAST: Duration = Duration::from_millis(1);
-/// A flood can add this much to the time that a consumer seems to take, since its frames wait in busy threads.
+/// A flood can add this much to the time that a consumer seems to take, since its frames wait in busy threads. The time
+/// that they wait for the core is measured, and comes on top.
 const FLOOD_DELAY: Duration = Duration::from_millis(100);
 /// Consumers that only the flood may have made late count as fast once in this time. The next verdicts are then exact.
 const TRIAL_EVERY: Duration = Duration::from_secs(30);
@@ -38,21 +42,28 @@ pub(super) struct AckWaits {
 }
 
 impl AckWaits {
-    fn must_give_way(&mut self, group: RaftGroupId, seen: &Observation, totals: &Totals, now: Instant) -> bool {
-        if seen.shows_fast_consumers_waiting(totals, now) {
+    fn must_give_way(&mut self, group: RaftGroupId, seen: &Observation, totals: &Totals, cx: &Cx) -> bool {
+        if 100 * seen.waits >= MIN_WAITS_PERCENT * seen.samples && 2 * totals.prompt_consumers > totals.consumers {
             self.trials.remove(&group);
             return true;
         }
-        let may_be_fast = 2 * seen.waits >= seen.samples && 2 * totals.slow_consumers < totals.consumers;
-        may_be_fast && *self.trials.entry(group).or_insert(now) == now
+        // Ticks do not see the acknowledgements that still wait for the core.
+        let mostly_wait = 2 * seen.waits >= seen.samples || cx.client_delay > FLOOD_DELAY;
+        let may_be_fast = mostly_wait && 2 * totals.slow_consumers < totals.consumers;
+        may_be_fast && *self.trials.entry(group).or_insert(cx.now) == cx.now
     }
 }
 
 struct Observation {
     since: Instant,
-    delivered_before: u64,
     samples: u32,
     waits: u32,
+}
+
+impl Observation {
+    fn is_complete(&self, now: Instant) -> bool {
+        self.samples >= SAMPLES || now.since(self.since) >= VERDICT_WITHIN
+    }
 }
 
 /// Times one delivery of a consumer at a time, until it is settled. Ticks alone cannot tell a slow consumer from a fast
@@ -61,12 +72,21 @@ struct Observation {
 pub(super) struct SettleTimer {
     timed: Option<(u64, Instant)>,
     pace: Pace,
+    /// A bit for each of the last timings, set if it was prompt.
+    prompt_timings: u8,
+}
+
+impl SettleTimer {
+    /// The last timing alone would mislead. A CPU limit pauses the process, and a tick often follows such a pause.
+    fn is_prompt(&self) -> bool {
+        self.pace == Pace::Prompt || self.prompt_timings.count_ones() >= u8::BITS / 2
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Pace {
     Prompt,
-    /// Late by no more than [`FLOOD_DELAY`].
+    /// Late by no more than a flood explains.
     Unclear,
     #[default]
     Slow,
@@ -80,13 +100,16 @@ impl Consumer {
         }
     }
 
-    pub(super) fn time_settlement(&mut self, last: u64, now: Instant) {
-        if let Some((_, since)) = self.settle_timer.timed.take_if(|(number, _)| *number <= last) {
-            self.settle_timer.pace = match self.prefetch.map(|prefetch| FAST * u32::from(prefetch.get())) {
-                Some(limit) if now.since(since) <= limit => Pace::Prompt,
-                Some(limit) if now.since(since) <= limit + FLOOD_DELAY => Pace::Unclear,
+    pub(super) fn time_settlement(&mut self, last: u64, cx: &Cx) {
+        let timer = &mut self.settle_timer;
+        if let Some((_, since)) = timer.timed.take_if(|(number, _)| *number <= last) {
+            let took = cx.now.since(since);
+            timer.pace = match self.prefetch.map(|prefetch| FAST * u32::from(prefetch.get())) {
+                Some(limit) if took <= limit => Pace::Prompt,
+                Some(limit) if took <= limit + FLOOD_DELAY + cx.client_delay => Pace::Unclear,
                 _ => Pace::Slow,
             };
+            timer.prompt_timings = (timer.prompt_timings << 1) | u8::from(timer.pace == Pace::Prompt);
         }
     }
 }
@@ -98,15 +121,6 @@ struct Totals {
     prompt_consumers: u32,
     slow_consumers: u32,
     prefetch: u64,
-    delivered: u64,
-}
-
-impl Observation {
-    fn shows_fast_consumers_waiting(&self, totals: &Totals, now: Instant) -> bool {
-        let busy = now.since(self.since) * totals.consumers * (self.samples - self.waits) / self.samples;
-        let delivered = u32::try_from(totals.delivered.saturating_sub(self.delivered_before)).unwrap_or(u32::MAX);
-        self.waits >= MIN_WAITS && busy < FAST * delivered && 2 * totals.prompt_consumers > totals.consumers
-    }
 }
 
 impl Consumers {
@@ -123,16 +137,16 @@ impl Consumers {
                 && let Some(totals) = self.totals(group, connections)
                 && acks >= totals.prefetch.div_ceil(4)
             {
-                let new = Observation { since: cx.now, delivered_before: totals.delivered, samples: 0, waits: 0 };
+                let new = Observation { since: cx.now, samples: 0, waits: 0 };
                 self.ack_waits.observations.entry(group).or_insert(new).waits += 1;
             }
         }
         let AckWaits { observations, trials } = &mut self.ack_waits;
         trials.retain(|_, began| cx.now.since(*began) < TRIAL_EVERY);
         observations.values_mut().for_each(|observation| observation.samples += 1);
-        for (group, observation) in observations.extract_if(.., |_, it| it.samples >= SAMPLES).collect::<Vec<_>>() {
+        for (group, observation) in observations.extract_if(.., |_, it| it.is_complete(cx.now)).collect::<Vec<_>>() {
             if let Some(totals) = self.totals(group, connections)
-                && self.ack_waits.must_give_way(group, &observation, &totals, cx.now)
+                && self.ack_waits.must_give_way(group, &observation, &totals, cx)
             {
                 commands.congestion.acks_wait(group, cluster.me(), totals.prefetch, cx.now);
                 tell_peers(group, totals.prefetch, cluster, cx);
@@ -147,10 +161,9 @@ impl Consumers {
             let (conn, channel) = place_of(id);
             let consumer = connections.connected.get(&conn)?.channels.get(&channel)?.consumers.get(&id.number)?;
             totals.consumers += 1;
-            totals.prompt_consumers += u32::from(consumer.settle_timer.pace == Pace::Prompt);
+            totals.prompt_consumers += u32::from(consumer.settle_timer.is_prompt());
             totals.slow_consumers += u32::from(consumer.settle_timer.pace == Pace::Slow);
             totals.prefetch += u64::from(consumer.prefetch?.get());
-            totals.delivered += consumer.last;
         }
         Some(totals)
     }

@@ -56,7 +56,7 @@ impl ConsumerContext<'_> {
             if let Some(consumer) =
                 client.channels.get_mut(&channel).and_then(|it| it.consumers.get_mut(&settle.consumer))
             {
-                consumer.time_settlement(settle.last, cx.now);
+                consumer.time_settlement(settle.last, cx);
             }
         }
         self.settle_in_group(conn, settle, cluster, cx);

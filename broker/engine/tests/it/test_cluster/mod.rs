@@ -304,6 +304,10 @@ impl Cluster {
         &self.members[at].as_ref().expect("alive").member
     }
 
+    pub fn member_mut(&mut self, at: usize) -> &mut Member {
+        &mut self.members[at].as_mut().expect("alive").member
+    }
+
     /// Gives all members the default configuration with this change.
     pub fn reconfigure(&mut self, change: impl FnOnce(&mut holdfast_engine::LiveConfig)) {
         let mut live = holdfast_engine::MemberConfig::default().live();

@@ -15,7 +15,7 @@ mod proxy_header;
 pub(crate) mod remote_brokers;
 mod shared_write_half;
 mod socket_details;
-mod socket_reader;
+pub(crate) mod socket_reader;
 mod socket_writer;
 mod timer_coalescing;
 mod tls_handshake_limiter;

@@ -38,7 +38,7 @@ use crate::security::authenticator::Authenticator;
 use crate::security::passwords::LoginPort;
 use crate::storage::journal_thread::JournalHandle;
 use crate::threads::disk_readers::Readers;
-use crate::threads::event_loop_inbox::{Arrival, Inbox, Lanes, Queued, ROUND, ReadableLanes};
+use crate::threads::event_loop_inbox::{Arrival, Inbox, Lanes, Queued, ROUND, ReadableLanes, wait_of_clients};
 use crate::threads::runtimes::threads_for_traffic;
 use crate::threads::scheduling_policy::{SchedulingTuner, Traffic};
 use crate::threads::snapshot_encoder::Encoder;
@@ -114,6 +114,7 @@ pub struct Core {
     /// Requests for metrics that wait for a copy of the counters.
     counting: Vec<oneshot::Sender<()>>,
     clients_read_at: std::time::Instant,
+    last_round_took: Duration,
     log: EventLog,
 }
 
@@ -153,6 +154,7 @@ impl Core {
             counters_at: None,
             counting: Vec::new(),
             clients_read_at: std::time::Instant::now(),
+            last_round_took: Duration::ZERO,
             log: EventLog::default(),
         }
     }
@@ -214,6 +216,7 @@ impl Core {
         let (now, wall) = (self.services.clock.now(), wall_ms());
         let (began, arrived) = (std::time::Instant::now(), arrivals.len());
         self.member.set_http_logins(self.services.metrics.http_logins.counts());
+        self.member.set_client_delay(self.last_round_took + wait_of_clients(arrivals, began));
         for held in arrivals.drain(..) {
             self.take(held.arrival, now, wall);
         }
@@ -234,6 +237,7 @@ impl Core {
         }
         self.hand_over(arrivals);
         let took = began.elapsed();
+        self.last_round_took = took;
         if took >= SLOW_ROUND {
             tracing::warn!(
                 "this member stood still for {} ms, over {arrived} inputs; unless a request was large, check its \

@@ -8,6 +8,7 @@
 //! Admin requests that are much work ([`RequestCost`]) have two more lanes, *checks* and *long*. A round takes only one
 //! arrival from each, so that the member sends its heartbeats in between, however many requests wait.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
@@ -20,6 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::network::clients::{ClientHandle, Port};
 use crate::network::peers::LinkHandle;
+use crate::network::socket_reader::READ_MAX_BYTES;
 
 /// Maximum number of arrivals in a lane.
 const LANE_ARRIVALS: usize = 256;
@@ -27,6 +29,9 @@ const LANE_ARRIVALS: usize = 256;
 pub(crate) const ROUND: usize = 256;
 /// Maximum number of bytes in the clients' lane.
 const CLIENT_BYTES: usize = ROUND_BYTES;
+/// While rounds take little from clients, their lane holds only two rounds' worth, but at least this much. Otherwise
+/// one flood would make all clients of a slow member wait for a second.
+const MIN_CLIENT_BYTES: usize = 2 * READ_MAX_BYTES;
 /// Maximum number of bytes in the peers' lane. A larger frame passes if it is alone.
 const PEER_BYTES: usize = 64 << 20;
 /// Bytes are counted in these units, to fit into a semaphore.
@@ -71,12 +76,14 @@ pub(crate) enum Arrival {
 /// An arrival in a lane. Dropping it frees the space that it takes in the lane.
 pub(crate) struct Queued {
     pub arrival: Arrival,
+    /// Known for a client's bytes that wake the core.
+    read_at: Option<Instant>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl From<Arrival> for Queued {
     fn from(arrival: Arrival) -> Self {
-        Self { arrival, _permit: None }
+        Self { arrival, read_at: None, _permit: None }
     }
 }
 
@@ -85,6 +92,11 @@ impl Queued {
     fn is_awaited(&self) -> bool {
         !matches!(&self.arrival, Arrival::Admin { reply, .. } if reply.is_closed())
     }
+}
+
+/// How long the first bytes of clients among these arrivals have waited.
+pub(crate) fn wait_of_clients(arrivals: &[Queued], now: Instant) -> Duration {
+    arrivals.iter().find_map(|it| it.read_at).map_or(Duration::ZERO, |at| now.duration_since(at))
 }
 
 /// The core thread has ended, and the process is about to.
@@ -97,6 +109,8 @@ pub(crate) struct Lane {
     sender: mpsc::Sender<Queued>,
     budget: Arc<Semaphore>,
     units: u32,
+    /// Each byte counts this many times.
+    weight: Arc<AtomicUsize>,
     core: CoreThread,
 }
 
@@ -107,17 +121,19 @@ impl Lane {
     fn new(bytes: usize, core: &CoreThread) -> (Self, mpsc::Receiver<Queued>) {
         let (sender, receiver) = mpsc::channel(LANE_ARRIVALS);
         let units = bytes / UNIT_BYTES;
-        (Self { sender, budget: Arc::new(Semaphore::new(units)), units: units as u32, core: core.clone() }, receiver)
+        let (budget, weight) = (Arc::new(Semaphore::new(units)), Arc::new(AtomicUsize::new(1)));
+        (Self { sender, budget, units: units as u32, weight, core: core.clone() }, receiver)
     }
 
     /// Sends an arrival that uses this many bytes. Waits while the lane is full.
     pub async fn send(&self, arrival: Arrival, bytes: usize) -> Result<(), CoreGone> {
-        let units = ((bytes / UNIT_BYTES) as u32).min(self.units);
+        let read_at = matches!(arrival, Arrival::Input(Input::ClientBytes { .. })).then(Instant::now);
+        let units = ((bytes / UNIT_BYTES * self.weight.load(Ordering::Relaxed)) as u32).min(self.units);
         let permit = match units {
             0 => None,
             units => Some(self.budget.clone().acquire_many_owned(units).await.map_err(|_| CoreGone)?),
         };
-        self.sender.send(Queued { arrival, _permit: permit }).await.map_err(|_| CoreGone)?;
+        self.sender.send(Queued { arrival, read_at, _permit: permit }).await.map_err(|_| CoreGone)?;
         self.wake_core();
         Ok(())
     }
@@ -162,6 +178,7 @@ pub(crate) struct Lanes {
     pub clients: mpsc::Receiver<Queued>,
     pub checks: mpsc::Receiver<Queued>,
     pub long: mpsc::Receiver<Queued>,
+    weight_of_clients: Arc<AtomicUsize>,
     core: CoreThread,
 }
 
@@ -190,6 +207,8 @@ impl Lanes {
     /// this.
     pub fn take(&mut self, open: ReadableLanes, timeout: Duration, arrivals: &mut Vec<Queued>) {
         self.core.get_or_init(std::thread::current);
+        let client_bytes = (2 * open.clients.bytes()).clamp(MIN_CLIENT_BYTES, CLIENT_BYTES);
+        self.weight_of_clients.store(CLIENT_BYTES / client_bytes, Ordering::Relaxed);
         let until = Instant::now() + timeout;
         loop {
             arrivals.extend(waiting(&mut self.control).take(ROUND));
@@ -228,6 +247,7 @@ impl Inbox {
             clients: clients_end,
             checks: checks_end,
             long: long_end,
+            weight_of_clients: clients.weight.clone(),
             core,
         };
         (Self { control, peers, clients, checks, long }, ends)
@@ -337,6 +357,35 @@ mod tests {
             arrivals.len()
         };
         assert_eq!([0, 1, 200, 1_000].map(round), [5, 1, 2, 2]);
+    }
+
+    #[tokio::test]
+    async fn the_lane_of_clients_shrinks_with_the_rounds() {
+        for (round_bytes, reads) in [(ROUND_BYTES, 8), (1 << 20, 4), (16 << 10, 2), (0, 2)] {
+            let (inbox, mut lanes) = Inbox::new();
+            let open = ReadableLanes { peers: true, clients: InputBudget::of_bytes(round_bytes), long: true };
+            lanes.take(open, Duration::ZERO, &mut Vec::new());
+            let mut accepted = 0;
+            while futures_poll(Box::pin(inbox.clients.send(closed(), READ_MAX_BYTES))).await.is_some() {
+                accepted += 1;
+            }
+            assert_eq!(accepted, reads, "{round_bytes}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_round_knows_how_long_its_clients_have_waited() {
+        let (inbox, mut lanes) = Inbox::new();
+        inbox.peers.send(closed(), 0).await.unwrap();
+        let before = Instant::now();
+        let input = Input::ClientBytes { conn: ConnId(1), bytes: vec![0; 100].into() };
+        inbox.clients.send(Arrival::Input(input), 100).await.unwrap();
+        let (mut arrivals, wait) = (Vec::new(), Duration::from_secs(3600));
+        let open = ReadableLanes { peers: true, clients: InputBudget::of_bytes(ROUND_BYTES), long: true };
+        lanes.take(open, Duration::ZERO, &mut arrivals);
+        let later = Instant::now() + wait;
+        assert!((wait..=later - before).contains(&wait_of_clients(&arrivals, later)));
+        assert_eq!(wait_of_clients(&arrivals[..1], later), Duration::ZERO, "peers do not count");
     }
 
     /// Regression: eight lists of 10,000 queues were built in one round, and the other members heard no heartbeat.
