@@ -174,7 +174,33 @@ impl SegmentHeader {
         let header = Self { number, block_bytes, epoch, first_sequence, file_bytes, older, stamp, is_reused };
         let mut firsts = header.older.iter().map(|sealed| sealed.first_sequence).chain([first_sequence]);
         let is_possible = firsts.all(|first| SEQUENCES.contains(&first))
-            && header.older.iter().all(|sealed| sealed.last_sequence < SEQUENCES.end);
+            && header.older.iter().all(|sealed| sealed.last_sequence.max(sealed.proven) < SEQUENCES.end);
         (is_possible && block_bytes.is_power_of_two() && block_bytes <= MAX_BLOCK_BYTES).then_some(header)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_that_lists_impossible_sequences_is_damaged() {
+        let decodes = |[first_sequence, last_sequence, proven]: [u64; 3]| {
+            let header = SegmentHeader {
+                number: 2,
+                block_bytes: 512,
+                epoch: 7,
+                first_sequence: 4,
+                file_bytes: 4096,
+                older: vec![SealedSegment { number: 1, end: 1024, epoch: 6, first_sequence, last_sequence, proven }],
+                stamp: Stamp::NONE,
+                is_reused: false,
+            };
+            SegmentHeader::decode(&header.encode(), &segment_name(2)).unwrap().is_some()
+        };
+        assert!(decodes([1, 3, 2]));
+        for impossible in [[0, 3, 2], [u64::MAX, 3, 2], [1, u64::MAX, 2], [1, 3, u64::MAX]] {
+            assert!(!decodes(impossible), "{impossible:?}");
+        }
     }
 }
