@@ -29,8 +29,8 @@ const LANE_ARRIVALS: usize = 256;
 pub(crate) const ROUND: usize = 256;
 /// Maximum number of bytes in the clients' lane.
 const CLIENT_BYTES: usize = ROUND_BYTES;
-/// While rounds take little from clients, their lane holds only two rounds' worth, but at least this much. Otherwise
-/// one flood would make all clients of a slow member wait for a second.
+/// The clients' lane shrinks with the input budget, to about two rounds of input, but not below this size. On a slow
+/// member, all clients would otherwise wait a second behind one flood.
 const MIN_CLIENT_BYTES: usize = 2 * READ_MAX_BYTES;
 /// Maximum number of bytes in the peers' lane. A larger frame passes if it is alone.
 const PEER_BYTES: usize = 64 << 20;
@@ -76,7 +76,7 @@ pub(crate) enum Arrival {
 /// An arrival in a lane. Dropping it frees the space that it takes in the lane.
 pub(crate) struct Queued {
     pub arrival: Arrival,
-    /// Known for a client's bytes that wake the core.
+    /// When the bytes were read from a client's socket. `None` for heartbeats and all other arrivals.
     read_at: Option<Instant>,
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -94,7 +94,7 @@ impl Queued {
     }
 }
 
-/// How long the first bytes of clients among these arrivals have waited.
+/// How long the first read from a client among these arrivals has waited for the core.
 pub(crate) fn wait_of_clients(arrivals: &[Queued], now: Instant) -> Duration {
     arrivals.iter().find_map(|it| it.read_at).map_or(Duration::ZERO, |at| now.duration_since(at))
 }
@@ -109,7 +109,7 @@ pub(crate) struct Lane {
     sender: mpsc::Sender<Queued>,
     budget: Arc<Semaphore>,
     units: u32,
-    /// Each byte counts this many times.
+    /// Each byte counts this many times against the budget, so a higher weight shrinks the lane.
     weight: Arc<AtomicUsize>,
     core: CoreThread,
 }
