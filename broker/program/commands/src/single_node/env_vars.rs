@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use holdfast_server::config::rabbitmq_compatibility;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use super::conf_files;
@@ -46,7 +47,7 @@ impl Variables {
             let is_used = [USER, PASSWORD, VHOST, PORT].contains(&name.as_str());
             let refused = REFUSED.iter().find(|(beginning, _)| name.starts_with(beginning));
             match (is_used, value.is_empty(), refused) {
-                _ if conf_files::VARIABLES.contains(&name.as_str()) => {}
+                _ if conf_files::VARIABLES.contains(&name.as_str()) || name == rabbitmq_compatibility::VARIABLE => {}
                 // Compose writes an empty value for a variable that its own environment lacks.
                 (true, true, _) => warnings.push(format!("{name} is empty, and counts as not set")),
                 (true, false, _) => drop(given.insert(name.clone(), text(&name, value)?)),
@@ -121,6 +122,12 @@ mod tests {
             assert!(said.contains(warning) && said.is_empty() == warning.is_empty(), "{line}: {said}");
             assert!(!said.contains("secret"), "{said}");
         }
+    }
+
+    #[test]
+    fn the_version_to_imitate_is_not_reported_as_unsupported() {
+        let environment = [(rabbitmq_compatibility::VARIABLE.into(), "4.3".into())];
+        assert_eq!(Variables::read(environment.into_iter()).unwrap().warnings, [""; 0]);
     }
 
     #[test]
