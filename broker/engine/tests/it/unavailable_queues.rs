@@ -1,9 +1,31 @@
 //! Clients that use several queues, some of which have no live replica.
 
-use crate::test_cluster::{Cluster, short};
+use crate::test_cluster::{Cluster, bind, short};
 use holdfast_amqp_codec::Method;
 use holdfast_engine::Budgets;
 use holdfast_machines::time::Duration;
+
+#[test]
+fn a_message_is_confirmed_only_when_each_of_its_queues_has_it() {
+    let mut cluster = Cluster::ready(3);
+    let (mut publisher, mut owner) = (cluster.client(0), cluster.client(1));
+    publisher.declare(&mut cluster, "healthy");
+    owner.declare_with_one_replica(&mut cluster, "stalled");
+    for queue in ["healthy", "stalled"] {
+        assert_eq!(publisher.call(&mut cluster, 1, bind(queue, "amq.fanout", "")), Method::QueueBindOk {});
+    }
+    publisher.confirm_select(&mut cluster);
+    cluster.settle();
+    cluster.stall_disk(1);
+    publisher.publish_to(&mut cluster, "amq.fanout", "", false, "for both");
+    cluster.run(Duration::from_secs(5));
+    let mut reader = cluster.client(2);
+    assert_eq!(reader.get(&mut cluster, "healthy").map(|it| it.body).as_deref(), Some("for both"));
+    assert_eq!(publisher.methods(&mut cluster), []);
+    cluster.resume_disk(1);
+    publisher.wait_confirmed(&mut cluster, 1);
+    assert_eq!(reader.get(&mut cluster, "stalled").map(|it| it.body).as_deref(), Some("for both"));
+}
 
 /// Regression: after 16 gets from an unavailable queue, each on a new channel, the client got nothing from any other
 /// queue.
