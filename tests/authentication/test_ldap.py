@@ -107,7 +107,7 @@ class Directory(WithBroker):
             (r"\61nn", "right", "0 entries"),
             ("twin", "right", "2 entries"),
             ("bob", "right", 'its groups are ["cn=guests,dc=test"]'),
-            ("admin", "right", "has another password"),
+            ("admin", "right", "the password is wrong"),
             ("ADMIN", "right", "has the name of a stored user"),
         ]:
             with self.subTest(user):

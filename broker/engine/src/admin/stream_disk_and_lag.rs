@@ -83,7 +83,7 @@ impl StreamDiskWarnings {
                 own_streams(&cluster.replicas).filter(|(id, it)| has_no_limit(*id, it, cluster.metadata())).last()
         {
             let text = format!(
-                "this stream has no limit, so it grows until the disk is full and all publishers are blocked: set \
+                "this stream has no limit, so it grows until a disk alarm blocks publishers: set \
                  max-age or max-length-bytes by a policy (streams without a limit on this member: {})",
                 capacity.without_limit
             );

@@ -113,6 +113,20 @@ fn a_log_in_without_a_quorum_is_refused_with_a_reason() {
 }
 
 #[test]
+fn a_member_without_a_quorum_says_so_once_in_each_outage() {
+    let mut cluster = Cluster::ready(3);
+    for outages in 1..=2 {
+        cluster.cut(0, 1);
+        cluster.cut(0, 2);
+        cluster.run(Duration::from_secs(25));
+        let lines = cluster.events.iter().filter(|line| line.contains("has had no quorum for 5 s")).count();
+        assert_eq!(lines, outages, "{:#?}", cluster.events);
+        cluster.repair();
+        cluster.run(Duration::from_secs(5));
+    }
+}
+
+#[test]
 fn a_get_is_answered_when_its_reply_is_lost_with_the_queue() {
     let mut cluster = Cluster::ready(3);
     let mut owner = cluster.client(0);
@@ -577,10 +591,10 @@ fn a_refused_client_is_logged_with_the_reason() {
     garbage.send_bytes(&mut cluster, Bytes::from_static(b"\x07\x00\x01\x00\x00\x00\x00\xce"));
     cluster.run(Duration::from_millis(100));
     let wanted = [
-        "client 1 is lost: it does not speak AMQP 0-9-1: it began with \"\\x16\\x03\\x01\\x02\\x00\\x01\\x00\\x01\" (TLS",
-        "client 2 is lost: it does not speak AMQP 0-9-1: it began with \"GET / HT\" (text, such as HTTP)",
-        "client 3 is lost: it was closed with 530 NOT_ALLOWED - vhost '/none' not found",
-        "client 4 is lost: it was closed with 501 FRAME_ERROR - unknown frame type 7",
+        "client 1: it does not speak AMQP 0-9-1: it began with \"\\x16\\x03\\x01\\x02\\x00\\x01\\x00\\x01\" (TLS",
+        "client 2: it does not speak AMQP 0-9-1: it began with \"GET / HT\" (text, such as HTTP)",
+        "client 3: 530 NOT_ALLOWED - vhost '/none' not found",
+        "client 4: 501 FRAME_ERROR - unknown frame type 7",
     ];
     for text in wanted {
         let lines = cluster.events.iter().filter(|line| line.contains(text)).count();

@@ -485,7 +485,7 @@ impl Process<'_> {
             clock,
         };
         let (name, data_dir) = (&self.config.member.name, self.data_dir.path().display());
-        tracing::info!(member = name, %data_dir, "the member runs");
+        tracing::info!(member = name, %data_dir, "the member has started");
         let ended = start_core(Core::new(member, services), lanes, self.startup.clone())?;
         self.stop.runs.store(true, Ordering::Relaxed);
         let timeout = Duration::from_secs(self.config.limits.shutdown_seconds);
@@ -686,7 +686,7 @@ fn listen_for_stop(runtime: &Runtime) -> Result<Stop, Failure> {
             _ = interrupt.recv() => {}
         }
         if !runs.load(Ordering::Relaxed) {
-            tracing::info!("told to stop before the member runs");
+            tracing::info!("shutting down during startup");
             lossy_stderr_writer::flush();
             std::process::exit(0);
         }
@@ -709,7 +709,7 @@ async fn until_ended(
     let ended = match early {
         Some(ended) => ended,
         None => {
-            tracing::info!("told to stop");
+            tracing::info!("shutting down");
             let _ = inbox.control.send(Arrival::Input(Input::Shutdown), 0).await;
             let late =
                 || Ok(Ended { clean: true, left_behind: false, reason: format!("not drained within {timeout:?}") });

@@ -154,8 +154,8 @@ impl std::fmt::Display for LostReason {
             LostReason::WebSocket(why) => write!(f, "its WebSocket was rejected: {why}"),
             LostReason::HandshakeTimeout => f.write_str("it did not log in in time"),
             LostReason::Heartbeat => f.write_str("it has missed two heartbeat intervals"),
-            LostReason::LoginRefused => f.write_str("its log-in was refused"),
-            LostReason::Error(error) => write!(f, "it was closed with {} {error}", error.code.number()),
+            LostReason::LoginRefused => f.write_str("its login was refused"),
+            LostReason::Error(error) => write!(f, "{} {error}", error.code.number()),
         }
     }
 }

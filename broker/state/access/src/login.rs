@@ -66,7 +66,7 @@ impl LoginRefusal {
 
     /// For the audit log, and for administrators.
     pub fn detail(&self) -> &str {
-        self.reason.as_deref().unwrap_or("the user does not exist, or has another password")
+        self.reason.as_deref().unwrap_or("the user does not exist, or the password is wrong")
     }
 
     /// Appends the reason to a log line.

@@ -140,7 +140,7 @@ impl QueueRecovery {
         }
         if !cluster.lease_fresh(cx) {
             let hint = "if the cluster has lost the majority of its members, recover it as a whole";
-            let error = "this member is not in touch with a majority of the metadata group";
+            let error = "this member has no quorum";
             return Err(refused(AdminErrorKind::Unavailable, error, hint));
         }
         cluster.admin_requests.expect_response(request, cx);

@@ -159,7 +159,7 @@ impl Clients {
                     .map(|client| client.endpoint.peer.clone())
                     .unwrap_or_default();
                 let severity = if is_misuse(&why) { Severity::Warning } else { Severity::Info };
-                cx.event(severity, format!("the connection of {peer} is lost: {why}"));
+                cx.event(severity, format!("closed the connection of {peer}: {why}"));
                 self.end_session(conn, cluster, cx);
             }
             Request::OpenChannel { channel } => {

@@ -31,7 +31,7 @@ impl RefusedLogins {
             0 => String::new(),
             count => format!(" ({count} more were refused since the last such line)"),
         };
-        Some(format!("refused the log-in of user '{user}' from {from}{more}"))
+        Some(format!("refused the login of user '{user}' from {from}{more}"))
     }
 }
 
@@ -43,7 +43,7 @@ mod tests {
     fn few_refusals_are_logged_and_the_others_counted() {
         let mut refused = RefusedLogins::default();
         let lines: Vec<String> = (0..200).filter_map(|at| refused.line("a\nb", &format!("h:{at}"), at)).collect();
-        assert_eq!((lines.len(), lines[0].as_str()), (10, "refused the log-in of user 'a\\nb' from h:0"));
+        assert_eq!((lines.len(), lines[0].as_str()), (10, "refused the login of user 'a\\nb' from h:0"));
         let later = refused.line("a", "h:1", PERIOD_MS).unwrap();
         assert!(later.ends_with("(190 more were refused since the last such line)"), "{later}");
         assert!(refused.line("eyJh.eyJp.c2ln", "h:1", PERIOD_MS).unwrap().contains("'(a token)'"));

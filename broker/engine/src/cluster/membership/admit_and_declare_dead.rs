@@ -115,7 +115,10 @@ impl Admissions {
             }
             run.1 = heard.map_or(run.1, |heard| heard.max(run.1));
             if now.since(run.1) >= ENDED_AFTER && self.ending.insert(boot) {
-                cx.event(Severity::Warning, format!("boot {boot} has been silent for 10 s: declaring it dead"));
+                let name = meta.member(member).map_or("", |info| info.name.as_str());
+                let text =
+                    format!("member {name} has been silent for 10 s: declaring it dead, which ends its sessions");
+                cx.event(Severity::Warning, text);
                 requests.ask(MetaCommand::BootEnded { boot }, Waiter::Nobody, network);
             }
         }

@@ -6,7 +6,7 @@
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId};
 
 use crate::cluster::Cluster;
-use crate::cluster::metadata::freshness_leases::LeaseHolder;
+use crate::cluster::metadata::freshness_leases::{LeaseHolder, OUTAGE};
 use crate::cluster::metadata::repeated_declarations::Visibility;
 use crate::cluster::network::Network;
 use crate::cluster::network::peer_message::PeerMessage;
@@ -142,6 +142,14 @@ impl Cluster {
         self.freshness.visibility.tick(applied, now);
         if self.leaders.leads(RaftGroupId::META) {
             self.meta_leader.prove_leases(&mut self.replicas, &mut self.network, cx);
+        }
+        if !self.freshness.is_replaying() && self.freshness.lease.outage_began(now, applied) {
+            let text = format!(
+                "this member has had no quorum for {} s, so its clients wait: start the other members, or check the \
+                 network and the disks",
+                OUTAGE.as_millis() / 1000
+            );
+            cx.event(Severity::Warning, text);
         }
         if let Some(gap) = self.freshness.lease.gap_that_ended(now, applied) {
             let gap = gap.as_millis();

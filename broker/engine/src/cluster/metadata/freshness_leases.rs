@@ -37,6 +37,8 @@ const SLOW_ROUNDS: u32 = 2;
 const HANDS_OVER_EVERY: Duration = Duration::from_secs(30);
 /// Shorter gaps between leases are not reported, because clients do not notice them.
 const NOTICED: Duration = Duration::from_millis(300);
+/// A gap of this length is reported while it lasts. An election takes less time.
+pub(crate) const OUTAGE: Duration = Duration::from_secs(5);
 /// Leases that were granted longer ago no longer count: [`LEASE`] and [`MARGIN`] together.
 pub(crate) const RUN_OUT_AFTER: Duration = Duration::from_millis(3_100);
 
@@ -59,6 +61,16 @@ pub(crate) struct LeaseHolder {
     next_request: Instant,
     /// When [`LeaseHolder::gap_that_ended`] last found a lease that counts.
     last_fresh: Option<Instant>,
+    outage: Outage,
+}
+
+/// What [`LeaseHolder::outage_began`] knows of the present gap between leases.
+#[derive(Clone, Copy, Debug, Default)]
+enum Outage {
+    #[default]
+    None,
+    Since(Instant),
+    Reported,
 }
 
 #[derive(Debug)]
@@ -135,6 +147,21 @@ impl LeaseHolder {
         }
         let gap = now.since(self.last_fresh.replace(now)?);
         (gap >= NOTICED).then_some(gap)
+    }
+
+    /// Returns true once in each gap between leases, when it has lasted for [`OUTAGE`]. Time during which the process
+    /// stood still with a lease does not count. Must be called at each tick.
+    pub(crate) fn outage_began(&mut self, now: Instant, applied: u64) -> bool {
+        match self.outage {
+            _ if self.fresh(now, applied) => self.outage = Outage::None,
+            Outage::None => self.outage = Outage::Since(now),
+            Outage::Since(since) if now.since(since) >= OUTAGE => {
+                self.outage = Outage::Reported;
+                return true;
+            }
+            Outage::Since(_) | Outage::Reported => {}
+        }
+        false
     }
 
     pub(crate) fn fresh_for(&self, group: RaftGroupId, now: Instant, applied: u64) -> bool {

@@ -143,7 +143,7 @@ async fn rabbitmqctl_prints_what_ansible_modules_expect() {
         ctl.says(&[&["-q", "-n", "rabbit"], *words].concat(), expected);
     }
     let refused: &[(&[&str], &str)] = &[
-        (&["authenticate_user", "u", ""], "has another password"),
+        (&["authenticate_user", "u", ""], "the password is wrong"),
         (&["set_global_parameter", "internal_cluster_id", "1"], "`internal_cluster_id` is not supported"),
         (&["clear_global_parameter", "region"], "Not Found"),
         (&["set_parameter", "mqtt", "s", "{}"], "`mqtt` is not supported"),

@@ -409,7 +409,7 @@ impl Snapshot {
     fn encode_logins(&self, encoder: &mut DescriptorEncoder) -> Result<(), fmt::Error> {
         let clients = || self.engine.logins.labelled().map(|(protocol, it)| (protocol, [it.accepted, it.refused]));
         let kinds = [
-            ("rabbitmq_auth_attempts", "Log-ins", 0..2),
+            ("rabbitmq_auth_attempts", "Authentication attempts", 0..2),
             ("rabbitmq_auth_attempts_succeeded", "Successful authentication attempts", 0..1),
             ("rabbitmq_auth_attempts_failed", "Failed authentication attempts", 1..2),
         ];
@@ -457,7 +457,11 @@ impl Snapshot {
             ("rabbitmq_consumers", "Consumers currently connected", e.consumers),
             ("rabbitmq_queues", "Queues that this member leads, or that exist only on it", e.queues),
             ("rabbitmq_global_consumers", "Consumers connected to this member", e.consumers),
-            ("rabbitmq_global_publishers", "Channels without a consumer", e.channels.saturating_sub(e.consumers)),
+            (
+                "rabbitmq_global_publishers",
+                "Publishers, estimated as channels minus consumers",
+                e.channels.saturating_sub(e.consumers),
+            ),
             ("rabbitmq_process_open_fds", "Open file descriptors", self.open_files.0),
             ("rabbitmq_process_max_fds", "Open file descriptors limit", self.open_files.1),
             ("rabbitmq_erlang_uptime_seconds", "Time since this member's start", self.uptime_s),
@@ -704,7 +708,7 @@ impl Collector for Snapshot {
         let latency = ConstGauge::new(self.engine.commit_us.unwrap_or(self.engine.write_us) as f64 / 1e6);
         latency.encode(encoder.encode_descriptor(name, help, None, latency.metric_type())?)?;
         let (name, help) =
-            ("holdfast_clock_offset_seconds", "How far this member's clock is ahead of the others' time");
+            ("holdfast_clock_offset_seconds", "How far this member's clock is ahead of the other members' clocks");
         let offset = ConstGauge::new(self.engine.clock_offset_ms as f64 / 1e3);
         offset.encode(encoder.encode_descriptor(name, help, None, offset.metric_type())?)?;
         let (name, help) = ("holdfast_member_slow", "Whether this member is much slower than its peers");

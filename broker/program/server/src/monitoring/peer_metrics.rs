@@ -18,7 +18,7 @@ pub fn write(out: &mut String, peers: &[PeerTraffic], savings: &TrafficSavings) 
         writeln!(out, "{name}_total{{{labels}}} {sent_bytes}")?;
     }
     let name = "holdfast_peer_saved_bytes";
-    describe(out, name, "counter", "Bytes of traffic saved between members")?;
+    describe(out, name, "counter", "Bytes that did not have to be sent to other members")?;
     for (method, bytes) in [
         ("local_delivery", savings.local_delivery_bytes),
         ("local_pack", savings.pack_bytes),

@@ -34,7 +34,7 @@ pub(super) fn describe(out: &mut String, name: &str, kind: &str, help: &str) -> 
 }
 
 pub fn write_sums(out: &mut String, sums: &LinkTotals) -> fmt::Result {
-    describe(out, "holdfast_links", "gauge", "Shovels and federation links that this member has to run")?;
+    describe(out, "holdfast_links", "gauge", "Shovels and federation links assigned to this member")?;
     for (kind, counts) in LinkTotals::KINDS.iter().zip(sums.by_state) {
         for ((_, state), count) in LinkTotals::STATES.iter().zip(counts) {
             writeln!(out, "holdfast_links{{kind=\"{kind}\",state=\"{state}\"}} {count}")?;
@@ -44,7 +44,7 @@ pub fn write_sums(out: &mut String, sums: &LinkTotals) -> fmt::Result {
         out,
         "holdfast_link_held_bytes",
         "gauge",
-        "Messages that shovels and federation links have received and still hold",
+        "Memory used by messages that shovels and federation links still hold",
     )?;
     writeln!(out, "holdfast_link_held_bytes {}", sums.held_bytes)?;
     for (name, help, count) in [

@@ -287,8 +287,8 @@ impl Peers {
                     if now >= *warn_at.get_or_insert(now + WARN_AFTER) {
                         warn_at = Some(now + WARN_EVERY);
                         tracing::warn!(
-                            "cannot reach the member at {address}: {text}; start it, or check the network; if the \
-                             addresses of all members have changed, list them under advertise.others"
+                            "cannot reach the member at {address}: {text}; start it, or check the network (if all \
+                             members have new addresses, list them under advertise.others)"
                         );
                     } else if text != complaint {
                         tracing::info!(address, error = text, "cannot reach another member");

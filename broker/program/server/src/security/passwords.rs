@@ -171,7 +171,10 @@ pub enum UnusableHash {
     TooCostly { memory_kib: u64, passes: u64, max_memory_kib: u64, max_work_kib: u64 },
     #[error("the hashing algorithm '{0}' is not supported")]
     UnknownAlgorithm(String),
-    #[error("the password hash is not the base64 of {bytes} bytes")]
+    #[error(
+        "the password hash must be {bytes} bytes in base64: check its hashing algorithm (MD5 is not supported), or set \
+         the password itself"
+    )]
     NotBase64 { bytes: usize },
     #[error("not a hash of mosquitto_passwd with at most {MAX_ITERATIONS} iterations")]
     NotOfMosquitto,

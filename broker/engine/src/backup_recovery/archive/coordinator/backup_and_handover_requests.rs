@@ -126,7 +126,7 @@ impl Coordinator {
             }
         };
         if !cluster.lease_fresh(cx) {
-            let error = "this member is not in touch with a majority of the cluster";
+            let error = "this member has no quorum";
             return Err(refused(AdminErrorKind::Unavailable, error, "ask another member, or retry later"));
         }
         if is_done {

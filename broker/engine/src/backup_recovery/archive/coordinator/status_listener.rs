@@ -155,7 +155,7 @@ impl StatusListener {
             cluster.leaders.leader_of(RaftGroupId::META).and_then(|leader| cluster.member_view().name_of(leader));
         Some(match leader.filter(|_| cluster.lease_fresh(cx)) {
             Some(name) => format!("member {name} leads the metadata, and has no archive in its configuration"),
-            None => "this member is not in touch with a majority of the cluster".into(),
+            None => "this member has no quorum".into(),
         })
     }
 }
