@@ -7,9 +7,10 @@ on:
   workflow_dispatch:
     inputs:
       minutes:
-        description: Minutes for each part, at most 240
-        type: number
-        default: 60
+        description: Minutes for each part
+        type: choice
+        options: ["10", "60", "240"]
+        default: "60"
 
 permissions:
   contents: read
@@ -28,6 +29,13 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.part }}
+      # The fuzzers continue from the inputs of the previous night.
+      - if: matrix.part == 'fuzz'
+        uses: actions/cache@v4
+        with:
+          path: target/fuzz/*/corpus
+          key: corpus-${{ github.run_id }}
+          restore-keys: corpus-
       - run: make search BUILD=sim
         env:
           PARTS: ${{ matrix.part }}

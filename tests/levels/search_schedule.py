@@ -89,5 +89,7 @@ def summary(parts: Sequence[Part]) -> Iterator[str]:
         targets = len(part.targets) + len(part.failures)
         tried = f"{min(part.runs, targets)} of {targets}"
         yield f"{part.name:11} {tried:>13} {part.runs:7} {len(part.failures):7} {part.seconds:7.0f}"
+    if not any(part.failures for part in parts):
+        yield "No failures found."
     for part in parts:
         yield from (f"\nFAILED: {it.target}\n  log: {it.log}\n  repeat: {it.repeat}" for it in part.failures)

@@ -63,7 +63,7 @@ def test_parts_get_equal_time() -> None:
 
 
 def test_a_short_search_runs_each_part_and_says_how_far_it_came() -> None:
-    _, a, b = summary(searched(1, a=["slow"], b=["quick", "other"]))
+    _, a, b, _ = summary(searched(1, a=["slow"], b=["quick", "other"]))
     assert "1 of 1" in a
     assert "1 of 2" in b
 
@@ -109,11 +109,12 @@ def test_the_printed_command_repeats_a_failure(tmp_path: Path) -> None:
         simulator.write_text(SIMULATOR.format(code=code))
         done = command("sim", "--minutes=0.0001", f"--simulator={simulator}")
         assert done.returncode == code, done.stderr
+        assert ("No failures found" in done.stdout) == (code == 0)
     [(log, repeat)] = re.findall(r"log: (.*)\n  repeat: (.*)", done.stdout)
     assert subprocess.getstatusoutput(repeat) == (1, (ROOT / log).read_text().strip())
     (ROOT / log).unlink()
 
 
-@pytest.mark.parametrize("argument", ["fuzzz", "--minutes=0", "--minutes=nan"])
+@pytest.mark.parametrize("argument", ["fuzzz", "--minutes=0", "--minutes=nan", "--simulator=tests", "--simulator=absent"])
 def test_bad_arguments_are_rejected(argument: str) -> None:
     assert command(argument).returncode == 2
