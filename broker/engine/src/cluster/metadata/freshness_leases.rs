@@ -64,7 +64,7 @@ pub(crate) struct LeaseHolder {
     outage: Outage,
 }
 
-/// What [`LeaseHolder::outage_began`] knows of the present gap between leases.
+/// The state of the current gap between leases.
 #[derive(Clone, Copy, Debug, Default)]
 enum Outage {
     #[default]
@@ -149,8 +149,8 @@ impl LeaseHolder {
         (gap >= NOTICED).then_some(gap)
     }
 
-    /// Returns true once in each gap between leases, when it has lasted for [`OUTAGE`]. Time during which the process
-    /// stood still with a lease does not count. Must be called at each tick.
+    /// Returns true once in each gap between leases, when it has lasted for [`OUTAGE`]. The gap counts from the first
+    /// tick without a lease, so a paused process reports none when it resumes. Must be called at each tick.
     pub(crate) fn outage_began(&mut self, now: Instant, applied: u64) -> bool {
         match self.outage {
             _ if self.fresh(now, applied) => self.outage = Outage::None,
