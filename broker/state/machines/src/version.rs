@@ -200,6 +200,8 @@ impl MachineVersion {
     /// ([`crate::queue::Outcome`]), their count in messages and deliveries, and retry types. Policies take
     /// RabbitMQ 4.3's `consumer-disconnected-timeout`.
     pub const RABBITMQ_COMPATIBILITY: MachineVersion = MachineVersion(13);
+    /// The voters of the metadata are spread over zones again when a member starts or its zone changes.
+    pub const METADATA_OVER_ZONES: MachineVersion = MachineVersion(13);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(13);
 }

@@ -1,12 +1,14 @@
 //! Where replicas are and should be, while members join and leave.
 
 use crate::support::*;
-use holdfast_machines::Machine;
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, MemberId, RaftGroupId, ReplicaId, SessionId};
 use holdfast_machines::meta::{
-    MemberLifecycle, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, Placement, RaftGroupMetadata,
+    ExpectedMember, MemberLifecycle, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, Placement,
+    RaftGroupMetadata,
 };
+use holdfast_machines::{Machine, MachineVersion};
+use std::collections::BTreeMap;
 
 /// A cluster whose members are in the zones a, b, c, a, b. The boot id of member n is n * 100.
 fn cluster(members: u64) -> Group<MetaMachine> {
@@ -165,6 +167,68 @@ fn all_members_follow_group_0_and_up_to_five_vote_in_it() {
     let wanted = &info(&group, RaftGroupId::META).target;
     assert_eq!((wanted.voters.len(), wanted.learners.len()), (5, 2));
     assert_eq!(wanted.voters[0], replica(1, 0));
+}
+
+/// Members in these zones, one letter for each. As in a real cluster, each joins before it runs.
+fn joined(version: MachineVersion, zones: &str) -> Group<MetaMachine> {
+    let joining = |n: u64| NewMember {
+        zone: zones[n as usize - 1..][..1].to_owned(),
+        boot: member(n).boot.filter(|_| n == 1),
+        ..member(n)
+    };
+    bootstrapped_in(MetaMachine::new().of_version(version), zones.len() as u64, 0, joining)
+}
+
+fn start_all(group: &mut Group<MetaMachine>, boot: u64) {
+    for n in 2..=group.machine.members().count() as u64 {
+        group.lead(MetaCommand::BootStarted { member: MemberId(n), boot: BootId(n * 100 + boot) });
+    }
+}
+
+/// How many voters of group 0 each zone has, the most first.
+fn voters_by_zone(group: &Group<MetaMachine>) -> Vec<usize> {
+    let mut counts = BTreeMap::new();
+    for voter in &info(group, RaftGroupId::META).target.voters {
+        *counts.entry(&group.machine.member(voter.member).expect("a member").zone).or_default() += 1;
+    }
+    let mut counts: Vec<usize> = counts.into_values().collect();
+    counts.sort_unstable_by(|a, b| b.cmp(a));
+    counts
+}
+
+#[test]
+fn no_zone_keeps_a_quorum_of_group_0_in_whatever_order_members_join() {
+    for zones in ["abcaabbcc", "aaabbbccc", "abcaab", "aaabbc", "abccccab"] {
+        let mut group = joined(MachineVersion::NEWEST, zones);
+        start_all(&mut group, 0);
+        assert_eq!(voters_by_zone(&group), [2, 2, 1], "{zones}");
+        let spread = info(&group, RaftGroupId::META).target.clone();
+        assert_eq!(spread.replicas().count(), zones.len(), "{zones}");
+        start_all(&mut group, 1);
+        assert_eq!(info(&group, RaftGroupId::META).target, spread, "{zones}: restarts move no vote");
+    }
+}
+
+#[test]
+fn the_voters_of_group_0_spread_when_zones_become_known() {
+    let mut group = joined(MachineVersion::NEWEST, "???????");
+    start_all(&mut group, 0);
+    let labelled = |(n, zone): (u64, char)| ExpectedMember {
+        name: member(n).name,
+        address: member(n).address,
+        zone: zone.to_string(),
+    };
+    group.lead(MetaCommand::SetExpected { expected: (1..).zip("aaabbcc".chars()).map(labelled).collect() });
+    assert_eq!(voters_by_zone(&group), [2, 2, 1]);
+}
+
+#[test]
+fn the_voters_of_group_0_spread_once_an_older_cluster_is_upgraded() {
+    let mut group = joined(MachineVersion(12), "abcaabbcc");
+    start_all(&mut group, 0);
+    assert_eq!(voters_by_zone(&group), [3, 1, 1], "as older members choose");
+    group.lead(MetaCommand::RaiseVersion { version: MachineVersion::METADATA_OVER_ZONES });
+    assert_eq!(voters_by_zone(&group), [2, 2, 1]);
 }
 
 #[test]

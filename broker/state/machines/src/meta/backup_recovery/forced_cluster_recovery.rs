@@ -8,7 +8,7 @@ use crate::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, ReplicaId}
 use crate::meta::PlacementConstraints;
 use crate::meta::machine::MetaMachine;
 use crate::meta::placement::member_selection::{self, ChosenMembers};
-use crate::meta::placement::replica_assignment::META_VOTERS;
+use crate::meta::placement::metadata_voters::META_VOTERS;
 use crate::meta::record_types::{MemberLifecycle, Placement, QueueInfo, RaftGroupMetadata, Target};
 use crate::queue::QueueSettings;
 use std::collections::{BTreeMap, BTreeSet};

@@ -102,6 +102,7 @@ impl MetaMachine {
         }
         cluster.expected = expected;
         changes.push(Change::Cluster);
+        self.spread_metadata_over_zones(changes);
         Ok(MetaReply::Done)
     }
 
@@ -168,6 +169,7 @@ impl MetaMachine {
             member.boot = Some(boot);
         }
         changes.push(Change::Member { member: id });
+        self.spread_metadata_over_zones(changes);
         Ok(MetaReply::Done)
     }
 

@@ -47,6 +47,7 @@ impl MetaMachine {
                 self.accounts = self.recounted_accounts();
             }
             changes.push(Change::Version);
+            self.spread_metadata_over_zones(changes);
         }
         Ok(MetaReply::Done)
     }

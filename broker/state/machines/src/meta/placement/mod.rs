@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `replication_factor` | how many replicas a queue should have |
 //! | `member_selection` | chooses the members for them |
+//! | `metadata_voters` | which members vote on the metadata |
 //! | `replica_assignment` | targets, actual replicas, and the replacement of members |
 //! | `manual_sync` | replicas that do not fetch older messages |
 //! | `replica_balance` | which replicas should move |
@@ -21,6 +22,7 @@ pub(super) mod manual_sync;
 pub(super) mod measure_partition_spread;
 pub(super) mod member_selection;
 pub(super) mod members_with_full_disks;
+pub(super) mod metadata_voters;
 mod recent_backlogs;
 pub(super) mod replica_assignment;
 pub(super) mod replica_balance;

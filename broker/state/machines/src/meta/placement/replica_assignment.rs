@@ -9,10 +9,6 @@ use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::version::MachineVersion;
 use std::collections::BTreeSet;
 
-/// The maximum number of voters in group 0. All other members are learners of it (docs/internals/decisions.md, "One Raft group
-/// for each queue").
-pub(in crate::meta) const META_VOTERS: usize = 5;
-
 fn refused(code: u16, text: String) -> Refusal {
     Refusal { code, text }
 }
@@ -205,30 +201,6 @@ impl MetaMachine {
         }
         self.replace_group(id, &before, group, changes);
         Ok(MetaReply::Done)
-    }
-
-    /// Recomputes the target of group 0, which has a replica on every member that stays. A leaving member keeps a
-    /// learner while it holds other replicas: it needs the metadata to hand over the groups that it leads.
-    pub(in crate::meta) fn spread_metadata(&mut self, changes: &mut Vec<Change>) {
-        let Some(group) = self.groups.get(&RaftGroupId::META) else { return };
-        let constraints = PlacementConstraints {
-            voters: META_VOTERS,
-            learners: self.members.len().saturating_sub(META_VOTERS),
-            keep: group.target.voters.iter().map(|replica| replica.member).collect(),
-            leader: Some(group.target.preferred_leader),
-            ..PlacementConstraints::default()
-        };
-        let leaving = |(id, member): (&MemberId, &crate::meta::record_types::MemberInfo)| {
-            let holds =
-                |(group, info): (&RaftGroupId, &RaftGroupMetadata)| *group != RaftGroupId::META && info.concerns(*id);
-            (member.lifecycle == MemberLifecycle::Leaving && group.concerns(*id) && self.groups.iter().any(holds))
-                .then_some(*id)
-        };
-        let leaving: Vec<MemberId> = self.members.iter().filter_map(leaving).collect();
-        if let Some(mut chosen) = member_selection::place(&self.members, &self.loads, &constraints) {
-            chosen.learners.extend(leaving);
-            let _ = self.set_target(RaftGroupId::META, chosen, changes);
-        }
     }
 
     /// Says what keeps a member from leaving.

@@ -6,7 +6,7 @@ use crate::ids::{MemberId, QueueId, RaftGroupId};
 use crate::meta::cluster::health_check_queues::CANARY_VHOST;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::member_selection::{self, ChosenMembers, PlacementConstraints};
-use crate::meta::placement::replica_assignment::META_VOTERS;
+use crate::meta::placement::metadata_voters::META_VOTERS;
 use crate::meta::record_types::{MemberInfo, MemberLifecycle, Placement, QueueInfo, RaftGroupMetadata};
 use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::meta::settings::policy_keys::{HaMode, LeaderLocator};
