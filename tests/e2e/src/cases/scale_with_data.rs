@@ -19,7 +19,6 @@ const VOLUME_MIB: u64 = 512;
 const STREAM_MIB: [u32; 9] = [2, 2, 4, 8, 16, 32, 36, 40, 40];
 /// Time limit for each direction.
 const LIMIT: Duration = Duration::from_secs(420);
-/// The plugin asks every member, which would slow a small machine down.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// The MiB on each member, by zone.
@@ -61,13 +60,17 @@ async fn scale(loaded: &ClusterUnderLoad, members: u32) -> Result<Scaled> {
     let held_mib = eventually("the members of each zone hold equal bytes", LIMIT, || balanced(loaded, members)).await?;
     let balanced_s = began.elapsed().as_secs_f64();
     println!("e2e: after {balanced_s:.1} s, {members} members hold {held_mib:?} MiB");
+    loaded.brokers.kubernetes.wait_for_condition(CLUSTER, "ZoneFaultTolerant", "True", LIMIT).await?;
     let impact = loaded.client_impact(&format!("the data moves to {members} members"), began)?;
     Ok(Scaled { members, balanced_s, held_mib, noticed: impact })
 }
 
-/// Judges by what `kubectl holdfast status` shows.
+/// Judges by what `kubectl holdfast status` shows, once one member says that nothing is left to move. The plugin asks all
+/// members at once. On a small machine they then suspect each other, and no replica moves for the next 30 s.
 async fn balanced(loaded: &ClusterUnderLoad, count: u32) -> Result<Held> {
     tokio::time::sleep(POLL_EVERY).await;
+    let health = loaded.brokers.admin(&first_pod(loaded).await?, "/v1/health").await?;
+    ensure!(health["bytesToMove"] == 0, "{} bytes are left to move", health["bytesToMove"]);
     let status = plugin::json(&loaded.brokers.kubernetes, &["status", CLUSTER]).await?;
     ensure!(status["bytesToMove"] == 0, "{} bytes are left to move", status["bytesToMove"]);
     let mut held = Held::new();

@@ -15,6 +15,8 @@ use crate::producers_and_consumers::{connect, declare_durable_queue, within};
 use crate::{plugin, report};
 
 const QUEUE: &str = "needs-every-pod";
+/// On a busy machine, the test build of the plugin cannot consume at the default rate.
+const RATE: &str = "--rate=60";
 
 pub(super) async fn refusals(brokers: &Brokers) -> Result<()> {
     let kubernetes = &brokers.kubernetes;
@@ -52,7 +54,7 @@ pub(super) async fn whole(brokers: &Brokers) -> Result<()> {
     let kubernetes = &brokers.kubernetes;
     let generation = async || anyhow::Ok(kubernetes.get(&["mqc", CLUSTER]).await?["metadata"]["generation"].clone());
     let before = (generation().await?, uids(kubernetes, CLUSTER).await?);
-    let mut command = plugin::command(kubernetes, &["drill", CLUSTER, "--yes", "-o", "json"])?;
+    let mut command = plugin::command(kubernetes, &["drill", CLUSTER, "--yes", RATE, "-o", "json"])?;
     // Its progress says what a slow drill has waited for.
     let output = command.stderr(Stdio::inherit()).spawn()?.wait_with_output().await?;
     let found: Value = serde_json::from_slice(&output.stdout).context("the drill has printed no report")?;
@@ -76,7 +78,7 @@ pub(super) async fn interrupted(brokers: &Brokers) -> Result<()> {
     let kubernetes = &brokers.kubernetes;
     kubernetes.wait_for_condition(CLUSTER, "Ready", "True", STEP).await?;
     let before = uids(kubernetes, CLUSTER).await?;
-    let mut command = plugin::command(kubernetes, &["drill", CLUSTER, "--yes", "--method=delete", "-o", "json"])?;
+    let mut command = plugin::command(kubernetes, &["drill", CLUSTER, "--yes", RATE, "--method=delete", "-o", "json"])?;
     let mut child = command.process_group(0).spawn()?;
     let (mut lines, mut said) = (BufReader::new(child.stderr.take().context("stderr")?).lines(), String::new());
     while !said.ends_with("-0 is deleted.") {
@@ -108,7 +110,7 @@ pub(super) async fn interrupted(brokers: &Brokers) -> Result<()> {
 pub(super) async fn over_tls(kubernetes: &Kubernetes) -> Result<()> {
     let before = uids(kubernetes, GUARDED).await?;
     let pod = format!("--pod={GUARDED}-1-0");
-    let printed = plugin::run(kubernetes, &["drill", GUARDED, "--yes", &pod, "--grace-period=1"]).await?;
+    let printed = plugin::run(kubernetes, &["drill", GUARDED, "--yes", RATE, &pod, "--grace-period=1"]).await?;
     println!("{printed}");
     ensure!(printed.contains("The drill has passed."), "{printed}");
     let now = uids(kubernetes, GUARDED).await?;
