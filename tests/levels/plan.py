@@ -56,7 +56,7 @@ def profiles(simulator_binary: str) -> list[str]:
 
 def without_root() -> Iterator[Stage]:
     yield Stage("make sim SEEDS=10", in_background=True)
-    yield Stage("make test-rust")
+    yield Stage("make test-rust FLAGS='--skip only_in_ci::'")
     yield Stage("""make test-python FLAGS='-m "not ci and not slow"'""")
 
 
@@ -71,6 +71,7 @@ def ci() -> Iterator[Stage]:
     yield COMPILE
     yield Stage("tests/cluster/build etcd kubernetes coredns crds pause storage", Kind.SETUP, in_background=True)
     yield from without_root()
+    yield Stage("make test-rust CASE=only_in_ci::")
     yield Stage("""make test-python FLAGS='-m "ci and not slow"'""")
     yield Stage("make cluster-images", Kind.SETUP)
     # Clippy holds Cargo's lock, so the stage beside it must not compile.

@@ -6,7 +6,7 @@ Each release has a folder here, named after its commit. To add one, use the brok
 3. Run it as its docstring says. It must leave dev-data.tar.xz with `data`, and archive.tar.xz with `archive` and `keys`.
 4. Check with `holdfast-broker journal inspect data/dev-0` that the checkpoints are where you meant them to be.
 5. Run the folder's `read.py` with an unpacked copy, check its output, and store that as expected.json. A cluster that is restored
-   from the archive must give the same, on any date. broker/program/node/tests/processes/released_formats.rs tests both.
+   from the archive must give the same, on any date. broker/program/node/tests/processes/only_in_ci/released_formats.rs tests both.
 6. Write `manifests.yaml` with what the release added to the kinds.
 7. Record the admin API's responses with broker/protocols/admin/tests/released/record.py, and add them to released.rs beside that folder.
 8. Write the commit into the file LAST. Upgrade tests start from it.

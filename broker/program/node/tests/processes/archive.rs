@@ -17,8 +17,8 @@ use tokio::task::JoinHandle;
 use crate::cluster_fixture::{Cluster, TIMEOUT, eventually, program};
 use crate::management::guest;
 use crate::new_member_fixture::NewMembers;
+use crate::only_in_ci::restore_in_place::{ended, told};
 use crate::prerequisites::{Prerequisite, lacks};
-use crate::restore_in_place::{ended, told};
 
 pub const QUEUE: &str = "orders";
 const NEW_CLUSTER: &str = "restored";

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::archive::{QUEUE, assert_holds, json_of, produce, run, text};
 use crate::cluster_fixture::{TIMEOUT, eventually, program};
 use crate::new_member_fixture::NewMembers;
-use crate::restore_in_place::ended;
+use crate::only_in_ci::restore_in_place::ended;
 
 /// One member, with the variables that the operator would give it.
 struct Site {

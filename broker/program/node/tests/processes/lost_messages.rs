@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::archive::{QUEUE, json_of, run, text};
 use crate::cluster_fixture::{Cluster, eventually};
 use crate::management::guest;
-use crate::restore_in_place::ended;
+use crate::only_in_ci::restore_in_place::ended;
 
 pub fn command(successor: &Cluster, archive: &Path) -> Command {
     successor.command(&["restore", "lost-messages", "--archive", text(archive)])

@@ -14,7 +14,7 @@ use crate::cluster_fixture::{Cluster, TIMEOUT, eventually, program, uri};
 use crate::link_parameters::set_upstream;
 use crate::lost_messages;
 use crate::management::guest;
-use crate::restore_in_place::{ended, told};
+use crate::only_in_ci::restore_in_place::{ended, told};
 
 /// Runs `standby status` or `standby promote` as `dev` has printed it, with more options.
 async fn pasted(standby: &Cluster, command: &str, more: &str) -> Output {

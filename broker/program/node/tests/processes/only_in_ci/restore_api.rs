@@ -10,10 +10,10 @@ use holdfast_e2e::pika;
 use http::Method;
 use serde_json::{Value, json};
 
+use super::restore::{CLUSTER, ID, Left, ORDERS, OTHERS, a_segment, backed_up, damage};
 use crate::cluster_fixture::{TIMEOUT, eventually, program};
 use crate::new_member_fixture::NewMembers;
 use crate::prerequisites::{Prerequisite, lacks};
-use crate::restore::{CLUSTER, ID, Left, ORDERS, OTHERS, a_segment, backed_up, damage};
 
 fn push(left: &Left, from: &Path, new: &NewMembers, member: usize) -> Output {
     let mut command = program();

@@ -5,9 +5,9 @@ use std::path::Path;
 use holdfast_journal::{Batch, Journal, JournalConfig, Op, RealFileSystem};
 use serde_json::{Value, json};
 
+use super::restore_in_place::ended;
 use crate::cluster_fixture::{eventually, program};
 use crate::member_fixture::{Members, QUEUE, copy_dir, group_of, numbers, text};
-use crate::restore_in_place::ended;
 
 async fn reports_diverged(members: &Members, member: usize) {
     eventually("the diverged replica is named", || async {

@@ -6,7 +6,7 @@ use std::panic::AssertUnwindSafe;
 use futures::FutureExt;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{
+use crate::{
     definitions::{put_file, rename_user},
     fake_scheduler::schedule,
     scale_down::work,

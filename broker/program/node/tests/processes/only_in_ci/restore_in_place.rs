@@ -232,7 +232,7 @@ async fn refusals(cluster: &Cluster, backup: &Backup) {
     ended(&run(&["vhost", "--vhost", "none", "--new-name", "x"]), 65, &["has no vhost 'none'"]);
     let segments = std::fs::read_dir(backup.hold()).unwrap().map(|entry| entry.unwrap().path());
     let segment = segments.into_iter().find(|path| path.file_name().unwrap().to_str().unwrap().starts_with("segment-"));
-    let name = crate::restore::damage(&segment.expect("a segment"));
+    let name = super::restore::damage(&segment.expect("a segment"));
     ended(&run(&["queue", "--queue", "orders", "--new-name", "fourth"]), 65, &[&name, "it is changed"]);
 }
 

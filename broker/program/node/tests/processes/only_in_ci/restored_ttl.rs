@@ -6,9 +6,9 @@ use lapin::options::{BasicGetOptions, BasicPublishOptions, ConfirmSelectOptions,
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Connection, ConnectionProperties};
 
+use super::restore::{CLUSTER, build, keep_only_copies, take_backup};
 use crate::cluster_fixture::{Cluster, eventually, uri};
 use crate::new_member_fixture::NewMembers;
-use crate::restore::{CLUSTER, build, keep_only_copies, take_backup};
 
 /// Long enough for the backup to be taken before the messages expire. If a slow machine needs longer, they are already
 /// dead-lettered in the backup, and the test shows less.

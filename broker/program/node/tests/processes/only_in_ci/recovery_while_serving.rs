@@ -7,9 +7,9 @@ use lapin::options::QueueDeleteOptions;
 use lapin::{Connection, ConnectionProperties};
 use serde_json::Value;
 
+use super::recovery_of_a_queue::holders;
 use crate::cluster_fixture::{eventually, program, uri};
 use crate::member_fixture::{Members, QUEUE, group_of, numbers};
-use crate::recovery_of_a_queue::holders;
 
 /// A queue that keeps all its replicas.
 const OTHER: &str = "bills";

@@ -1,0 +1,3 @@
+//! Tests that take much CPU. `make test` leaves them out, and CI runs them.
+
+mod readiness;
