@@ -71,16 +71,22 @@ pub async fn eventually<T, F>(what: &str, limit: Duration, mut probe: impl FnMut
 where
     F: Future<Output = Result<T>>,
 {
-    let end = Instant::now() + limit;
+    let began = Instant::now();
     loop {
         match probe().await {
             Ok(value) => return Ok(value),
-            Err(error) if Instant::now() >= end => {
+            Err(error) if began.elapsed() >= limit => {
                 return Err(error.context(format!("{what}: not within {} s", limit.as_secs())));
             }
-            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            Err(_) => tokio::time::sleep(pause_after(began.elapsed())).await,
         }
     }
+}
+
+/// Most probes start kubectl, and ten of those a second would take a core from the cluster. A longer wait therefore
+/// probes less often, which adds at most a twentieth to it.
+fn pause_after(waited: Duration) -> Duration {
+    (waited / 20).clamp(Duration::from_millis(100), Duration::from_secs(1))
 }
 
 impl Kubernetes {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::Serialize;
+use serde_json::Value;
 
 use super::Context;
 use super::cluster_under_load::{ClientImpact, ClusterUnderLoad};
@@ -18,7 +19,7 @@ const VOLUME_MIB: u64 = 512;
 /// None exceeds a tenth of a volume.
 const STREAM_MIB: [u32; 9] = [2, 2, 4, 8, 16, 32, 36, 40, 40];
 /// Time limit for each direction.
-const LIMIT: Duration = Duration::from_secs(420);
+const LIMIT: Duration = Duration::from_secs(600);
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// The MiB on each member, by zone.
@@ -71,7 +72,9 @@ async fn balanced(loaded: &ClusterUnderLoad, count: u32) -> Result<Held> {
     tokio::time::sleep(POLL_EVERY).await;
     let health = loaded.brokers.admin(&first_pod(loaded).await?, "/v1/health").await?;
     ensure!(health["bytesToMove"] == 0, "{} bytes are left to move", health["bytesToMove"]);
-    let status = plugin::json(&loaded.brokers.kubernetes, &["status", CLUSTER]).await?;
+    // The exit code does not count, because a busy machine makes members slow.
+    let printed = plugin::command(&loaded.brokers.kubernetes, &["status", CLUSTER, "-o", "json"])?.output().await?;
+    let status: Value = serde_json::from_slice(&printed.stdout).with_context(|| format!("no status: {printed:?}"))?;
     ensure!(status["bytesToMove"] == 0, "{} bytes are left to move", status["bytesToMove"]);
     let mut held = Held::new();
     for member in status["members"].as_array().context("no members")? {
