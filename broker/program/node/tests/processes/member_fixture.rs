@@ -1,6 +1,6 @@
 //! Members that a test starts, stops, recovers and queries one by one.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -41,7 +41,9 @@ enum Running {
 
 /// Members that are started and stopped one by one. Dropping this value ends them all.
 pub(crate) struct Members {
-    _dev: Dev,
+    dev: Dev,
+    /// Held once `dev` has ended.
+    port_reservation: Option<UdpSocket>,
     pub(crate) members: Vec<DiskOf>,
     pub(crate) admin: TlsFiles,
     pub(crate) dir: tempfile::TempDir,
@@ -52,6 +54,14 @@ impl Drop for Members {
         for member in 0..self.members.len() {
             self.kill(member);
         }
+    }
+}
+
+fn wait_for_end(process: &str, mut has_ended: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !has_ended() {
+        assert!(Instant::now() < deadline, "{process} does not end");
+        std::thread::sleep(Duration::from_millis(10));
     }
 }
 
@@ -71,7 +81,7 @@ impl Members {
             running: Some(Running::OfDev(member.pid.unwrap())),
         };
         let admin = TlsFiles { ca: tls.ca, cert: tls.cert, key: tls.key };
-        Self { _dev: dev, admin, members: members.into_iter().map(disk_of).collect(), dir }
+        Self { dev, port_reservation: None, admin, members: members.into_iter().map(disk_of).collect(), dir }
     }
 
     /// Kills a member as in a crash, and returns when the process is gone.
@@ -85,27 +95,31 @@ impl Members {
     }
 
     fn end(&mut self, member: usize, signal: Signal) {
-        let end = Instant::now() + TIMEOUT;
-        let wait = || {
-            assert!(Instant::now() < end, "member {member} does not end");
-            std::thread::sleep(Duration::from_millis(10));
-        };
+        let name = format!("member {member}");
         match self.members[member].running.take() {
             Some(Running::OfDev(pid)) => {
                 let pid = Pid::from_raw(pid).expect("a pid");
                 let _ = kill_process(pid, signal);
-                while test_kill_process(pid).is_ok() {
-                    wait();
-                }
+                wait_for_end(&name, || test_kill_process(pid).is_err());
             }
             Some(Running::Own(mut child)) => {
                 let _ = kill_process(Pid::from_raw(child.id() as i32).expect("a pid"), signal);
-                while child.try_wait().unwrap().is_none() {
-                    wait();
-                }
+                wait_for_end(&name, || child.try_wait().unwrap().is_some());
             }
             None => {}
         }
+        self.keep_ports_reserved();
+    }
+
+    /// `dev` reserves its ports with a UDP socket, and ends with the last member that it started. The reservation is
+    /// then taken over, or the cluster of another test could get the ports while members are down.
+    fn keep_ports_reserved(&mut self) {
+        let dev_has_members = self.members.iter().any(|member| matches!(member.running, Some(Running::OfDev(_))));
+        if dev_has_members || self.port_reservation.is_some() {
+            return;
+        }
+        wait_for_end("dev", || self.dev.process.try_wait().unwrap().is_some());
+        self.port_reservation = UdpSocket::bind(self.members[0].amqp).ok();
     }
 
     /// Sets the member's segment size to 1 MiB, from its next start on.
@@ -205,6 +219,7 @@ impl Members {
                 eventually("the process to end", || std::future::ready(child.try_wait().unwrap())).await;
             }
         }
+        self.keep_ports_reserved();
     }
 
     /// Waits until these members are ready, and every group has all its replicas.
