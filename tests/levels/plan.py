@@ -123,6 +123,6 @@ def everything() -> Iterator[Stage]:
 LEVELS = {"test": test, "ci": ci, "test-all": everything, "sim-all": sim_all}
 # What a level prints first. The times are from the table that ends a run.
 INTRODUCTIONS = {
-    "test": "On two cores, make test takes about 20 minutes, plus 15 for the first compile.\n"
+    "test": "On two cores, make test takes about 15 minutes, plus 15 for the first compile.\n"
     "For a shorter check, make quick runs only the tests of single crates.",
 }
