@@ -82,6 +82,8 @@ pub struct ClusterPlan {
     pub outdated: BTreeSet<u32>,
     /// The member that gets the present template now.
     pub updating_member: Option<u32>,
+    /// Do some members have the present template, and others not?
+    pub has_mixed_templates: bool,
     pub removal: Option<PodRemoval>,
     pub rollout: RolloutPlan,
     pub live: live_updates::LivePlan,
@@ -233,6 +235,7 @@ pub fn plan(
         live,
         outdated: roll.outdated,
         updating_member: roll.updating_member,
+        has_mixed_templates: roll.has_mixed_templates,
         rollout,
         removal,
         drain: drain(cluster, observed, now),
@@ -270,6 +273,7 @@ fn hands_off(guard: BootstrapGuard, next: Duration) -> ClusterPlan {
         write: BTreeSet::new(),
         outdated: BTreeSet::new(),
         updating_member: None,
+        has_mixed_templates: false,
         removal: None,
         rollout: RolloutPlan::default(),
         live: live_updates::LivePlan::default(),

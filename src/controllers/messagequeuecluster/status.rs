@@ -281,7 +281,7 @@ pub fn next(
     }
     status.applied_spec = if conditions::is_in_effect(&inputs) {
         Some(asked_for)
-    } else if changed && plan.updating_member.is_some() {
+    } else if changed && (plan.updating_member.is_some() || plan.has_mixed_templates) {
         // Members are leaving the earlier spec, so a revert to it is a change too.
         Some(rollout_progress::BETWEEN_SPECS.into())
     } else {

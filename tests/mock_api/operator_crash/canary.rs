@@ -7,7 +7,6 @@ use super::{
 };
 
 #[tokio::test]
-#[ignore = "slow"]
 async fn a_rollback_is_completed_and_no_second_member_gets_the_bad_image() {
     for image in ["mute", "crashing"] {
         let world = running(json!({ "rollout": gated() })).await;

@@ -56,6 +56,8 @@ pub struct RollingRestart {
     pub held: Option<String>,
     /// The member that gets the present template now.
     pub updating_member: Option<u32>,
+    /// Do some members have the present template, and others not?
+    pub has_mixed_templates: bool,
     /// How the template has harmed a member, so that no other gets it.
     pub harm: Option<Blocker>,
     /// Does the next member wait for a person or for the platform? Other work then need not wait for it.
@@ -138,6 +140,7 @@ pub fn plan_restart(
             roll.outdated.insert(candidate.number);
         }
     }
+    roll.has_mixed_templates = (1..candidates.len()).contains(&roll.outdated.len());
     if cluster.hibernate {
         return roll;
     }

@@ -66,6 +66,7 @@ impl Scene {
                 outdated: Default::default(),
                 live: Default::default(),
                 updating_member: None,
+                has_mixed_templates: false,
                 removal: None,
                 allows_eviction: true,
                 drain: vec![],
