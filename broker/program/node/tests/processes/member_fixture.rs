@@ -111,8 +111,8 @@ impl Members {
         self.keep_ports_reserved();
     }
 
-    /// `dev` reserves its ports with a UDP socket, and ends with the last member that it started. The reservation is
-    /// then taken over, or the cluster of another test could get the ports while members are down.
+    /// `dev` reserves its ports with a UDP socket, and ends when its last member does. This takes the reservation over,
+    /// so that no other test gets the ports while members are down.
     fn keep_ports_reserved(&mut self) {
         let dev_has_members = self.members.iter().any(|member| matches!(member.running, Some(Running::OfDev(_))));
         if dev_has_members || self.port_reservation.is_some() {
