@@ -28,7 +28,7 @@ impl Cluster {
 }
 
 impl FullDisks<'_> {
-    fn has_replica_on(self, group: RaftGroupId, member: MemberId) -> bool {
+    pub(crate) fn has_replica_on(self, group: RaftGroupId, member: MemberId) -> bool {
         let info = self.cluster.metadata().and_then(|meta| meta.group(group));
         planted_bug!(FullFollowerIgnored => let info = info.filter(|it| it.target.preferred_leader == member));
         info.is_some_and(|info| info.replicas().any(|replica| replica.member == member))
@@ -53,15 +53,9 @@ impl FullDisks<'_> {
         })
     }
 
-    /// Whether a group's dead letters and delayed messages wait for a disk of this queue. They do not if that disk
-    /// blocks the group's own publishers: no more of them come then, and consuming them may be what frees the disk.
-    pub(crate) fn block_dead_letters(self, from: RaftGroupId, to: QueueId) -> bool {
-        self.cluster
-            .alarms
-            .full_disks()
-            .any(|member| self.reaches_disk_of(to, member) && !self.has_replica_on(from, member))
-            && from != self.cluster.local.transient_group()
-            && self.cluster.reports_volumes()
+    /// The members with a full disk on which a message for this queue may be stored.
+    pub(crate) fn reached_by(self, queue: QueueId) -> impl Iterator<Item = MemberId> {
+        self.cluster.alarms.full_disks().filter(move |member| self.reaches_disk_of(queue, *member))
     }
 }
 

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `sender`, `in_flight` | sends one letter; which target queues have it |
 //! | `target_backlogs`, `capacity_waiters`, `number_set` | letters that wait for a full queue to report capacity |
+//! | `disk_space` | letters that wait for a full disk |
 //! | `park_undeliverable` | sets waiting letters aside, so that they hold up no others, and checks them again |
 //! | `transient_queues`, `exclusive_queue_flush` | letters of transient queues; those of a connection that is closed |
 //! | `x_death_headers`, `delayed_messages` | the headers of a dead letter, and of a delayed message |
@@ -17,6 +18,7 @@
 mod capacity_waiters;
 mod default_queue;
 mod delayed_messages;
+mod disk_space;
 mod exclusive_queue_flush;
 mod in_flight;
 mod number_set;
@@ -131,6 +133,8 @@ pub(crate) struct DeadLetters {
     soon: BTreeSet<RaftGroupId>,
     pub(crate) capacity_waiters: capacity_waiters::CapacityWaiters,
     bytes: usize,
+    /// What was sent to queues on full disks since the last look.
+    bytes_to_full_disks: u64,
     handed: transient_queues::HandedOver,
     closing: Vec<exclusive_queue_flush::ClosingSession>,
     next_look: Instant,
@@ -446,6 +450,7 @@ impl Leaders {
         if cx.now >= letters.next_look {
             letters.capacity_waiters.forget_old(cx.now);
             letters.next_look = cx.now + LOOK_EVERY;
+            letters.bytes_to_full_disks = 0;
             letters.due.extend(letters.groups.keys());
         }
     }

@@ -7,9 +7,6 @@ use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 
-/// In each interval, a replica's spare space is divided among the members, since each may be repacking. One more share
-/// stays free, since the members' reports are about one interval old. No share is smaller than this fraction.
-const MAX_SHARES: usize = 8;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A shortage lasts this much longer than its alarm. An alarm ends with too little space for ordinary repacking, so the
 /// next one would follow at once.
@@ -83,6 +80,6 @@ impl RepackingSpace {
             None if live.contains(&member) && !cluster.volumes.has_report_of(member) => 0,
             None => u64::MAX,
         });
-        spare.min().unwrap_or(0) / (live.len() + 1).min(MAX_SHARES) as u64
+        cluster.share_of_spare(spare.min().unwrap_or(0))
     }
 }

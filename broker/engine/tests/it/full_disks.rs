@@ -1,7 +1,8 @@
 //! A full disk blocks only what it would have to store. Member 2 has that disk, and the only replica of the queue `full`.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
-use holdfast_engine::Protocol;
+use holdfast_engine::{Input, Protocol};
+use holdfast_journal::{MaintenanceReport, Space};
 use holdfast_machines::MachineVersion;
 use holdfast_machines::meta::Component;
 use serde_json::json;
@@ -144,6 +145,46 @@ fn dead_letters_that_are_on_the_full_disk_already_do_not_wait() {
     cluster.client(0).publish(cluster, "expiring", "m");
     cluster.run_s(2);
     assert_eq!(count(cluster, "full"), 1);
+}
+
+#[test]
+fn dead_letters_on_the_full_disk_take_only_its_spare_space() {
+    const LIMIT_KIB: u64 = 1000;
+    fn run_with_free(cluster: &mut Cluster, free_kib: u64, seconds: u64) {
+        let (free_bytes, limit_bytes) = (free_kib << 10, LIMIT_KIB << 10);
+        let space = Space { total_bytes: 1 << 30, free_bytes, limit_bytes, low: true, ..Space::default() };
+        cluster.input(0, Input::Maintenance(MaintenanceReport { space: Some(space), ..MaintenanceReport::default() }));
+        cluster.run_s(seconds);
+    }
+    let cluster = &mut Cluster::ready(1);
+    let mut client = cluster.client(0);
+    client.declare_with_one_replica(cluster, "target");
+    client.call(cluster, 1, bind("target", "amq.fanout", ""));
+    let mut method = declare("expiring", true, false);
+    if let Method::QueueDeclare { arguments, .. } = &mut method {
+        let all =
+            [("x-message-ttl", FieldValue::I64(5000)), ("x-dead-letter-exchange", FieldValue::text("amq.fanout"))];
+        *arguments = FieldTable::from_entries(all).expect("short names");
+    }
+    client.call(cluster, 1, method);
+    let bodies = Vec::from_iter((0..200).map(|number| format!("{number:10240}")));
+    client.confirm_select(cluster);
+    bodies.iter().for_each(|body| client.publish(cluster, "expiring", body));
+    client.wait_confirmed(cluster, 200);
+
+    run_with_free(cluster, 250, 10);
+    assert_eq!(count(cluster, "target"), 0, "the last quarter of the limit stays free");
+
+    run_with_free(cluster, 650, 10);
+    let mut taken = cluster.take_all("target");
+    assert!((1..=40).contains(&taken.len()), "{} letters went to a queue that nobody consumes", taken.len());
+
+    for _ in 0..20 {
+        cluster.run_s(1);
+        taken.extend(cluster.take_all("target"));
+    }
+    assert!(taken == bodies, "a consumer gets all in order, but has {}", taken.len());
+    assert_eq!(cluster.logged("a disk alarm blocks queue 'target'"), 1);
 }
 
 #[test]

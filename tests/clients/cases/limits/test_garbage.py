@@ -92,15 +92,32 @@ class Garbage(unittest.TestCase):
         until("the member to catch up", lambda: all(self.members.health(at)["zoneFaultTolerant"] for at in range(3)), 3 * PATIENCE)
         until("the end of all alarms", lambda: not self.members.full_members(), 3 * PATIENCE)
 
+    def test_delayed_messages_that_nobody_consumes_do_not_fill_the_volume(self) -> None:
+        broker, early = self.fill_with_delayed_messages()
+
+        def has_stopped_growing() -> bool:
+            with broker.channel() as channel:
+                before = channel.queue_declare("q", passive=True).method.message_count
+                channel.connection.sleep(5)
+                return 0 < before == channel.queue_declare("q", passive=True).method.message_count
+
+        until("the queue to stop growing", has_stopped_growing, 3 * PATIENCE)
+        self.consume(broker, "q", early)
+        self.expect_space()
+
     def test_consuming_the_messages_with_short_delays_ends_the_alarm(self) -> None:
+        broker, early = self.fill_with_delayed_messages()
+        self.consume(broker, "q", early)
+        self.expect_space()
+
+    def fill_with_delayed_messages(self) -> tuple[Broker, int]:
         broker = self.members.grow_to(1)
         broker.declare("/", "q")
         with broker.channel() as channel:
             channel.exchange_declare("later", "x-delayed-message", durable=True, arguments={"x-delayed-type": "fanout"})
             channel.queue_bind("q", "later")
         early = self.fill(broker, "later", [""], lambda is_early: pika.BasicProperties(headers={"x-delay": 30_000 if is_early else 3_600_000}))
-        self.consume(broker, "q", early)
-        self.expect_space()
+        return broker, early
 
     def test_an_archive_gets_no_gap_while_four_fifths_are_live(self) -> None:
         (self.folder / "archive").mkdir()

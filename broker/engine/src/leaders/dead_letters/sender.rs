@@ -89,6 +89,7 @@ impl DeadLetterPublisher<'_> {
             }
             return Ok(false);
         }
+        let letters = &self.leaders.dead_letters.groups[&group];
         let lacks = |queue: QueueId| !letters.in_flight.reaches(number, queue);
         // Until a new leader has seen all parked letters, any queue may have a backlog from a disk alarm.
         let may_follow_parked = !letters.round.has_seen(number)
@@ -97,7 +98,7 @@ impl DeadLetterPublisher<'_> {
         let may_wait = |to: &Target| {
             // A queue that has lost its limit, or whose disk alarm has ended, still gets its letters in order.
             let follows_others = may_follow_parked || letters.backlogs.contains_key(&to.queue);
-            self.cluster.full_disks().block_dead_letters(group, to.queue)
+            self.waits_for_disk(group, to.queue)
                 || !passes_limits && (follows_others || to.max_capacity.is_some() && !drops_refused)
         };
         let (in_order, at_once): (Vec<_>, Vec<_>) =
@@ -129,6 +130,9 @@ impl DeadLetterPublisher<'_> {
             sending.attempts.push(Attempt::ended(REPLIES));
         }
         let OutgoingDeadLetter { attempts, is_complete, has_joined_backlog, .. } = sending;
+        // Counted only now, so that no target of this letter begins to wait halfway.
+        let to_full_disks = attempts.iter().filter(|attempt| self.reaches_full_disk(attempt.queue)).count();
+        self.leaders.dead_letters.bytes_to_full_disks += (to_full_disks * size) as u64;
         let is_sent = is_complete || !attempts.is_empty();
         let is_due = self.cluster.metadata().is_some_and(|meta| meta.delayed_exchange(letter.queue).is_some());
         self.leaders.dead_letters.change(group, |letters| {
@@ -182,7 +186,7 @@ impl DeadLetterPublisher<'_> {
     /// Offers a letter to a queue that may refuse it, or adds it to the queue's backlog.
     fn offer_or_enqueue(&mut self, sending: &mut OutgoingDeadLetter, target: &Target) {
         let (number, body_bytes) = (sending.number, sending.message.body.len() as u64);
-        let waits_for_disk = self.cluster.full_disks().block_dead_letters(sending.from, target.queue);
+        let waits_for_disk = self.waits_for_disk(sending.from, target.queue);
         if !waits_for_disk && !sending.drops_refused && target.max_capacity.is_some_and(|max| body_bytes > max.bytes) {
             // The letter waits until the limit is raised. In the backlog, it would hold up all later ones.
             sending.is_complete = false;

@@ -60,6 +60,8 @@ pub(super) struct Backlog {
     /// Whether this member has logged that the letters wait.
     is_told: bool,
     waits_for_disk: bool,
+    /// Whether this member has logged that they wait for a disk.
+    is_told_of_disk: bool,
 }
 
 impl Backlog {
@@ -75,6 +77,7 @@ impl Backlog {
             asked: None,
             is_told: false,
             waits_for_disk: false,
+            is_told_of_disk: false,
         }
     }
 
@@ -176,24 +179,27 @@ impl DeadLetters {
 impl DeadLetterPublisher<'_> {
     /// Offers the letters of a group's backlogs to the queues that have capacity. Returns true if there were any.
     pub(super) fn send_backlogs(&mut self, group: RaftGroupId, stored: Span) -> bool {
-        let Some(letters) = self.leaders.dead_letters.groups.get_mut(&group) else { return false };
+        let Some(letters) = self.leaders.dead_letters.groups.get(&group) else { return false };
         let mut open = Vec::new();
-        for (queue, backlog) in &mut letters.backlogs {
+        for queue in Vec::from_iter(letters.backlogs.keys().copied()) {
+            let waits_for_disk = self.waits_for_disk(group, queue);
+            let Some(backlog) = self.leaders.dead_letters.backlog(group, queue) else { continue };
             // The letters for a deleted queue are routed again.
-            let is_deleted = self.cluster.metadata().is_some_and(|meta| meta.queue(*queue).is_none());
+            let is_deleted = self.cluster.metadata().is_some_and(|meta| meta.queue(queue).is_none());
             if is_deleted {
                 backlog.take_capacity(QueueCapacity::UNLIMITED);
             }
-            let has_waited = backlog.waits_for_disk;
-            backlog.waits_for_disk = self.cluster.full_disks().block_dead_letters(group, *queue);
-            if backlog.waits_for_disk {
-                if !has_waited && let Some(info) = self.cluster.metadata().and_then(|meta| meta.queue(*queue)) {
+            backlog.waits_for_disk = waits_for_disk;
+            if waits_for_disk {
+                if !std::mem::replace(&mut backlog.is_told_of_disk, true)
+                    && let Some(info) = self.cluster.metadata().and_then(|meta| meta.queue(queue))
+                {
                     let (name, vhost) = (&info.name, &info.vhost);
                     let text = format!("dead letters wait: a disk alarm blocks queue '{name}' in vhost '{vhost}'");
                     self.cx.event(Severity::Warning, text);
                 }
             } else if backlog.is_open() && (is_deleted || reaches_leader_of(backlog.group, self.cluster)) {
-                open.push(*queue);
+                open.push(queue);
             }
         }
         open.into_iter().fold(false, |any, queue| any | self.send_backlog(group, queue, stored))
@@ -227,7 +233,8 @@ impl DeadLetterPublisher<'_> {
     fn next_of_backlog(&self, group: RaftGroupId, queue: QueueId) -> Option<u64> {
         let letters = self.leaders.dead_letters.groups.get(&group)?;
         let first = letters.backlogs.get(&queue).filter(|backlog| backlog.is_open())?.first()?;
-        (letters.round.has_seen(first) && !self.leaders.dead_letters.is_full(group)).then_some(first)
+        let must_wait = self.leaders.dead_letters.is_full(group) || self.waits_for_disk(group, queue);
+        (letters.round.has_seen(first) && !must_wait).then_some(first)
     }
 
     fn read_backlog(&mut self, group: RaftGroupId, queue: QueueId) {
