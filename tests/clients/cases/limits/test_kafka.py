@@ -133,7 +133,9 @@ class KafkaLimits(Capped):
         self.send_and_read_nothing(self.nobody, frame, 290)
 
     def test_unread_errors(self) -> None:
-        self.send_and_read_nothing(self.nobody, 2 * request(DELETE_TOPICS, 5, b"\0" + varint(99_001) + b"\1" * 99_000 + bytes(5)), 40)
+        # A repeated name would get only one error.
+        names = b"".join(b"\6%05d" % number for number in range(99_000))
+        self.send_and_read_nothing(self.nobody, 2 * request(DELETE_TOPICS, 5, b"\0" + varint(99_001) + names + bytes(5)), 40)
         until("the warning", lambda: self.has_logged("unread responses"))
         self.assertLess(self.held("output"), 2 * LIMIT)
 
