@@ -27,6 +27,16 @@ def message(key: str, size: int, mandatory: bool = False, sent: int | None = Non
     return head + bytes(frame.Body(1, bytes(BODY_FRAME_BYTES)).marshal()) * ((sent or size) // BODY_FRAME_BYTES)
 
 
+def receives(sock: socket.socket, text: bytes) -> bool:
+    """Reads until the text has come, or the connection is closed."""
+    sock.settimeout(brokers.PATIENCE)
+    received = b""
+    with contextlib.suppress(ConnectionResetError):
+        while text not in received and (more := sock.recv(MIB)):
+            received += more
+    return text in received
+
+
 class Sessions(Capped):
     OPTIONS = ("--listeners", "stomp,stomps")
 
@@ -70,13 +80,6 @@ class Sessions(Capped):
             while send(2):
                 pass
         return sockets
-
-    def read_until(self, sock: socket.socket, text: bytes) -> None:
-        sock.settimeout(brokers.PATIENCE)
-        received = b""
-        while text not in received:
-            self.assertTrue(more := sock.recv(MIB), received[-300:])
-            received += more
 
     def wait_for_log(self, text: str) -> None:
         brokers.until(text, lambda: any(text in log.read_text() for log in self.cluster.logs()))
@@ -164,7 +167,7 @@ class Sessions(Capped):
         self.fan_out(100)
         messages = message("", 0, exchange="amq.fanout") * (10 * AN_EIGHTH // 128 // 100)
         (sock,) = self.flood(1, self.login() + method(spec.Tx.Select()) + messages + method(spec.Tx.Commit()))
-        self.read_until(sock, b"PRECONDITION_FAILED")
+        self.assertTrue(receives(sock, b"PRECONDITION_FAILED"))
         self.assertEqual(self.tenant.ready("q0"), 0)
 
     def test_copies_of_a_fan_out(self) -> None:
@@ -191,7 +194,7 @@ class Sessions(Capped):
         self.tenant.declare("t")
         consumers = method(spec.Basic.Consume(queue="t", nowait=True)) * (AN_EIGHTH // 2048 + 1000)
         (sock,) = self.flood(1, self.login() + consumers)
-        self.read_until(sock, b"PRECONDITION_FAILED")
+        self.assertTrue(receives(sock, b"PRECONDITION_FAILED"))
         self.flood(10, self.login() + consumers)
 
     def test_stored_offsets(self) -> None:
@@ -204,8 +207,9 @@ class Sessions(Capped):
 
         for number in range(20):
             self.tenant.declare(f"log{number}", {"x-queue-type": "stream"})
-        *_, sock = self.flood(10 * AN_EIGHTH // 1024 // 2000, consumers)
-        self.read_until(sock, b"PRECONDITION_FAILED")
+        sockets = self.flood(10 * AN_EIGHTH // 1024 // 2000, consumers)
+        # The limits on connections may close any of them first.
+        self.assertTrue(any(receives(sock, b"PRECONDITION_FAILED") for sock in reversed(sockets)))
         self.assertLess(self.held("stream-offsets"), 1.25 * AN_EIGHTH)
 
     def test_unacknowledged_stream_deliveries(self) -> None:
