@@ -28,7 +28,7 @@ const PEAK_KEPT_FOR: Duration = Duration::from_secs(2 * 24 * 3600);
 /// A journal also holds the logs of empty queues, and an archive's backlog. So at most this many times a replica's
 /// messages count as its overhead.
 const MAX_OVERHEAD_TIMES: u64 = 3;
-/// See [`Cluster::share_of_spare`].
+/// See [`share_of_spare`].
 const MAX_SHARES: usize = 8;
 
 /// The reports of one member together.
@@ -158,12 +158,12 @@ impl Cluster {
     pub(crate) fn reports_volumes(&self) -> bool {
         self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::PLACEMENT_BY_BYTES)
     }
+}
 
-    /// How much of a volume's spare space this member may take in a second. Each member gets a share, and one more share
-    /// stays free, since the reports are about a second old.
-    pub(crate) fn share_of_spare(&self, spare_bytes: u64) -> u64 {
-        spare_bytes / (self.member_view().live_members().len() + 1).min(MAX_SHARES) as u64
-    }
+/// How much of a volume's spare space this member may take in a second. Each member gets a share, and one more share
+/// stays free, since the reports are about a second old.
+pub(crate) fn share_of_spare(spare_bytes: u64, cluster: &Cluster) -> u64 {
+    spare_bytes / (cluster.member_view().live_members().len() + 1).min(MAX_SHARES) as u64
 }
 
 /// The size of the messages in this member's replica of a group.

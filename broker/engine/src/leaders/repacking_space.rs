@@ -6,6 +6,7 @@ use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::cluster::volume_usage::share_of_spare;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A shortage lasts this much longer than its alarm. An alarm ends with too little space for ordinary repacking, so the
@@ -80,6 +81,6 @@ impl RepackingSpace {
             None if live.contains(&member) && !cluster.volumes.has_report_of(member) => 0,
             None => u64::MAX,
         });
-        cluster.share_of_spare(spare.min().unwrap_or(0))
+        share_of_spare(spare.min().unwrap_or(0), cluster)
     }
 }

@@ -7,6 +7,7 @@ use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::meta::Volume;
 
 use super::DeadLetterPublisher;
+use crate::cluster::volume_usage::share_of_spare;
 use crate::peer_protocol::raft_group_ids::group_of;
 
 /// Letters for a queue without a backlog leave a quarter of the alarm's limit free, but no more than this.
@@ -32,7 +33,7 @@ impl DeadLetterPublisher<'_> {
             let volume = self.cluster.volumes.of(member).filter(|volume| volume.has_alarm);
             let spare = volume.map_or(0, |volume| spare_bytes(volume, self.has_backlog(to)));
             !full_disks.has_replica_on(from, member)
-                || self.leaders.dead_letters.bytes_to_full_disks >= self.cluster.share_of_spare(spare)
+                || self.leaders.dead_letters.bytes_to_full_disks >= share_of_spare(spare, self.cluster)
         })
     }
 
