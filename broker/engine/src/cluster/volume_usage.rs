@@ -28,7 +28,7 @@ const PEAK_KEPT_FOR: Duration = Duration::from_secs(2 * 24 * 3600);
 /// A journal also holds the logs of empty queues, and an archive's backlog. So at most this many times a replica's
 /// messages count as its overhead.
 const MAX_OVERHEAD_TIMES: u64 = 3;
-/// See [`share_of_spare`].
+/// A volume's spare space is divided into at most this many shares, however large the cluster is.
 const MAX_SHARES: usize = 8;
 
 /// The reports of one member together.

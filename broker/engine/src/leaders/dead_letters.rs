@@ -133,7 +133,7 @@ pub(crate) struct DeadLetters {
     soon: BTreeSet<RaftGroupId>,
     pub(crate) capacity_waiters: capacity_waiters::CapacityWaiters,
     bytes: usize,
-    /// What was sent to queues on full disks since the last look.
+    /// The bytes sent to queues on full disks in the current interval of [`LOOK_EVERY`].
     bytes_to_full_disks: u64,
     handed: transient_queues::HandedOver,
     closing: Vec<exclusive_queue_flush::ClosingSession>,

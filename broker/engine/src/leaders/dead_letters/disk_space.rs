@@ -1,7 +1,8 @@
-//! Paces dead letters whose source and target are both on a disk with an alarm.
+//! Decides when dead letters and delayed messages wait for a disk alarm.
 //!
-//! They cannot wait for the end of the alarm, since consuming them may be what ends it. But each is written again before
-//! its source frees it, so at full speed they would fill the disk.
+//! If only their target is on the full disk, they wait until the alarm ends. If their source is on it too, they are
+//! throttled instead, since consuming them may be what ends the alarm. At full speed they would fill the disk, because
+//! each is written to its target before its source frees it.
 
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::meta::Volume;
@@ -13,7 +14,7 @@ use crate::peer_protocol::raft_group_ids::group_of;
 /// Letters for a queue without a backlog leave a quarter of the alarm's limit free, but no more than this.
 const MAX_KEPT_BYTES: u64 = 64 << 20;
 
-/// What dead letters may still take of a volume. Letters that nobody consumes leave space for repacking their source.
+/// The bytes that dead letters may still use. If their target has a backlog, they leave space to repack their source.
 fn spare_bytes(volume: Volume, target_has_backlog: bool) -> u64 {
     let quarter = volume.limit_bytes / 4;
     let kept = if target_has_backlog { 3 * quarter } else { quarter.min(MAX_KEPT_BYTES) };
@@ -37,7 +38,7 @@ impl DeadLetterPublisher<'_> {
         })
     }
 
-    /// False if this member has no replica of the queue.
+    /// Whether the queue has ready messages. False if this member has no replica of it.
     fn has_backlog(&self, queue: QueueId) -> bool {
         let group = self.cluster.metadata().and_then(|meta| group_of(meta, queue));
         let machine = group.and_then(|group| self.leaders.queue_machine(group, self.cluster));

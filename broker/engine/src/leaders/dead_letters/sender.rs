@@ -130,7 +130,7 @@ impl DeadLetterPublisher<'_> {
             sending.attempts.push(Attempt::ended(REPLIES));
         }
         let OutgoingDeadLetter { attempts, is_complete, has_joined_backlog, .. } = sending;
-        // Counted only now, so that no target of this letter begins to wait halfway.
+        // Counted after all targets, so that the letter cannot use up the allowance between two of them.
         let to_full_disks = attempts.iter().filter(|attempt| self.reaches_full_disk(attempt.queue)).count();
         self.leaders.dead_letters.bytes_to_full_disks += (to_full_disks * size) as u64;
         let is_sent = is_complete || !attempts.is_empty();
