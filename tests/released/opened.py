@@ -2,7 +2,7 @@
 
 Each release has a folder here, named after its commit. To add one, use the broker of that commit:
 1. List the stored forms that are new, from the constants of the release's machine version in broker/state/machines/src/version.rs.
-2. Write a `fill.py` that stores each form twice: before a checkpoint and the archive's last base, and after them. 32873dc4 is a model.
+2. Write a `fill.py` that stores each form twice: before a checkpoint and the archive's last base, and after them. d39507ab is a model.
 3. Run it as its docstring says. It must leave dev-data.tar.xz with `data`, and archive.tar.xz with `archive` and `keys`.
 4. Check with `holdfast-broker journal inspect data/dev-0` that the checkpoints are where you meant them to be.
 5. Run the folder's `read.py` with an unpacked copy, check its output, and store that as expected.json. A cluster that is restored

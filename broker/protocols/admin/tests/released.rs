@@ -26,7 +26,7 @@ fn releases() -> [Value; 7] {
         recorded(include_str!("released/5c2e8d3b.json")),
         recorded(include_str!("released/a93be347.json")),
         recorded(include_str!("released/ee771676.json")),
-        recorded(include_str!("released/32873dc4.json")),
+        recorded(include_str!("released/d39507ab.json")),
     ]
 }
 

@@ -1,6 +1,6 @@
-"""Writes the released data of main 32873dc4 (0.6.0, machine version 13).
+"""Writes the released data of main d39507ab (0.6.0, machine version 13).
 
-usage: PYTHONPATH=tests/released:tests/support python tests/released/32873dc4/fill.py HOLDFAST-BROKER
+usage: PYTHONPATH=tests/released:tests/support python tests/released/d39507ab/fill.py HOLDFAST-BROKER
 
 Run it in a network namespace and an empty directory, such as /srv: the metadata store the archive's path. It starts and stops the broker, and leaves
 dev-data.tar.xz and archive.tar.xz.
