@@ -203,7 +203,7 @@ impl MachineVersion {
     /// The voters of the metadata are spread over zones again when a member starts or its zone changes.
     pub const METADATA_OVER_ZONES: MachineVersion = MachineVersion(13);
     /// The newest version that this build supports.
-    pub const NEWEST: MachineVersion = MachineVersion(13);
+    pub const NEWEST: MachineVersion = MachineVersion(14);
 }
 
 /// The version of a new group, unless the cluster has an older one.
