@@ -288,9 +288,27 @@ impl Member {
     /// # Errors
     /// If it is not running, or a system call fails.
     pub async fn lose_power(&mut self) -> Result<()> {
+        self.cut_power()?;
+        self.end_after_power_cut().await
+    }
+
+    /// The first half of [`Member::lose_power`], which waits for nothing.
+    ///
+    /// # Errors
+    /// If it is not running, or a system call fails.
+    pub fn cut_power(&mut self) -> Result<()> {
+        self.note_early_end();
         self.pause()?;
-        self.volume.lose_power()?;
-        self.kill().await?;
+        self.volume.lose_power()
+    }
+
+    /// The second half. A process that had not stopped yet may have exited for its failed disk, which is no defect.
+    ///
+    /// # Errors
+    /// If the process does not end, or a system call fails.
+    pub async fn end_after_power_cut(&mut self) -> Result<()> {
+        self.signal(Signal::KILL)?;
+        self.ended(DEATH).await?;
         self.volume.restore_power().await
     }
 

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::broker_process::{Files, Member, name};
 use crate::network::{DOMAIN, host};
-use crate::volume::Volume;
+use crate::volume::{FileSystem, Volume};
 
 /// Time limit for each step in which the cluster forms.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,6 +49,7 @@ pub struct ClusterConfig {
     pub site: Site,
     pub members: usize,
     pub disk_mib: u64,
+    pub file_system: FileSystem,
     /// Threads over which each member spreads its groups; `None` for the broker's default.
     pub workers: Option<usize>,
 }
@@ -100,7 +101,7 @@ impl Cluster {
     /// If a system call or program fails.
     pub async fn add_member(&mut self, disk_mib: u64) -> Result<()> {
         let number = self.members.len();
-        let volume = Volume::create(&self.dir, &format!("disk-{number}"), disk_mib).await?;
+        let volume = Volume::create(&self.dir, &format!("disk-{number}"), disk_mib, self.shape.file_system).await?;
         let tls = self.renew_certificate(number)?;
         let files = Files { site: self.shape.site, tls, workers: self.shape.workers };
         self.members.push(Member::new(number, &self.dir, &self.broker, volume, files)?);

@@ -115,7 +115,11 @@ fn carry_out(arguments: Arguments) -> Result<bool> {
 async fn drill(settings: &Settings, chosen: &[&'static faults::Fault], runs: u32, seed: u64) -> Result<bool> {
     std::fs::create_dir_all(&settings.work)?;
     let network = std::sync::Arc::new(network::Network::build().await?);
-    println!("power loss on this machine: {}", volume::prove_power_loss(&settings.work).await?);
+    for kind in [volume::FileSystem::Ext4, volume::FileSystem::Xfs] {
+        if chosen.iter().any(|fault| fault.shape.file_system == kind) {
+            println!("power loss on this machine, {kind:?}: {}", volume::prove_power_loss(&settings.work, kind).await?);
+        }
+    }
     let mut rows: Vec<Row> = Vec::new();
     for fault in chosen {
         let mut row = Row::new(fault);

@@ -1,4 +1,4 @@
-//! A member's disk: ext4 on a loop device over an image file. For a power loss, the kernel shuts the file system down
+//! A member's disk: ext4 or XFS on a loop device over an image file. For a power loss, the kernel shuts the file system down
 //! without further writes ([`Volume::lose_power`]). After the next mount, unsynced data are gone, except for what the
 //! file system had committed by itself.
 
@@ -18,8 +18,15 @@ const SHUTDOWN: rustix::ioctl::Opcode = rustix::ioctl::opcode::read::<u32>(b'X',
 /// Shuts down without flushing data or the file system's journal.
 const WITHOUT_FLUSH: u32 = 2;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileSystem {
+    Ext4,
+    Xfs,
+}
+
 #[derive(Debug)]
 pub struct Volume {
+    file_system: FileSystem,
     image: PathBuf,
     mount_point: PathBuf,
 }
@@ -29,8 +36,8 @@ impl Volume {
     ///
     /// # Errors
     /// If a system call or program fails.
-    pub async fn create(dir: &Path, name: &str, size_mib: u64) -> Result<Self> {
-        let volume = Self { image: dir.join(format!("{name}.img")), mount_point: dir.join(name) };
+    pub async fn create(dir: &Path, name: &str, size_mib: u64, file_system: FileSystem) -> Result<Self> {
+        let volume = Self { file_system, image: dir.join(format!("{name}.img")), mount_point: dir.join(name) };
         std::fs::create_dir_all(&volume.mount_point)?;
         volume.format(size_mib).await?;
         volume.mount().await?;
@@ -41,8 +48,14 @@ impl Volume {
         let image = std::fs::File::create(&self.image).with_context(|| self.image.display().to_string())?;
         image.set_len(size_mib << 20)?;
         drop(image);
-        let args = ["-q", "-F", "-E", "lazy_itable_init=0,lazy_journal_init=0", text(&self.image)?];
-        run("mkfs.ext4", &args, None).await.map(|_| ())
+        let image = text(&self.image)?;
+        let made = match self.file_system {
+            FileSystem::Ext4 => {
+                run("mkfs.ext4", &["-q", "-F", "-E", "lazy_itable_init=0,lazy_journal_init=0", image], None).await
+            }
+            FileSystem::Xfs => run("mkfs.xfs", &["-q", "-f", image], None).await.context("XFS needs xfsprogs"),
+        };
+        made.map(|_| ())
     }
 
     pub fn path(&self) -> &Path {
@@ -114,10 +127,11 @@ pub fn text(path: &Path) -> Result<&str> {
 ///
 /// # Errors
 /// If the kernel keeps unsynced data, or loses synced data.
-pub async fn prove_power_loss(work: &Path) -> Result<String> {
+pub async fn prove_power_loss(work: &Path, file_system: FileSystem) -> Result<String> {
     let dir = work.join("power-loss");
     std::fs::create_dir_all(&dir)?;
-    let volume = Volume::create(&dir, "disk", 64).await?;
+    // XFS needs 300 MiB.
+    let volume = Volume::create(&dir, "disk", 320, file_system).await?;
     let kept = volume.path().join("kept");
     let mut file = std::fs::File::create(&kept)?;
     file.write_all(&[1; 5000])?;

@@ -40,10 +40,15 @@ pub async fn power_loss_of_all(run: &mut Run) -> Result<()> {
         for member in &run.cluster.members {
             member.pause()?;
         }
+        // No file system gets the time to commit more while another one is mounted again.
+        for member in &mut run.cluster.members {
+            member.cut_power()?;
+        }
         let mut order: Vec<usize> = (0..run.cluster.members.len()).collect();
         order.shuffle(&mut run.rng);
         for number in &order {
-            run.power_off(*number).await?;
+            run.network.plug(*number, false).await?;
+            run.cluster.members[*number].end_after_power_cut().await?;
         }
         for number in &order {
             run.power_on(*number).await?;

@@ -23,6 +23,7 @@ use futures::future::BoxFuture;
 
 use crate::cluster::{ClusterConfig, Site};
 use crate::run::Run;
+use crate::volume::FileSystem;
 
 /// Limit for the longest time without a confirm after a process is killed (95th percentile).
 const KILLED_MS: u64 = 1000;
@@ -85,7 +86,13 @@ const PLAIN: Fault = Fault {
     how: "",
     gap_limit_ms: None,
     back_limit_ms: BACK_MS,
-    shape: ClusterConfig { site: Site::Alone, members: 3, disk_mib: 1024, workers: None },
+    shape: ClusterConfig {
+        site: Site::Alone,
+        members: 3,
+        disk_mib: 1024,
+        file_system: FileSystem::Ext4,
+        workers: None,
+    },
     begins_with: Program::Present,
     only_by_name: false,
     limit: Duration::from_secs(600),
@@ -137,8 +144,16 @@ pub const FAULTS: &[Fault] = &[
     Fault {
         name: "5",
         title: "power loss of all nodes at once",
-        how: "the same for all three, started again at once; 4 strikes a run",
+        how: "all three file systems shut down together without a flush, started again at once; 4 strikes a run",
         shape: TWO_WORKERS,
+        run: |run| Box::pin(disks::power_loss_of_all(run)),
+        ..PLAIN
+    },
+    Fault {
+        name: "5-xfs",
+        title: "power loss of all nodes at once, on XFS",
+        how: "as 5, which runs on ext4",
+        shape: ClusterConfig { file_system: FileSystem::Xfs, ..TWO_WORKERS },
         run: |run| Box::pin(disks::power_loss_of_all(run)),
         ..PLAIN
     },
