@@ -25,11 +25,20 @@ public class MoveQueues {
         try {
             ActiveMQConnection from = connect("OLD", BATCH_MESSAGES), to = connect("NEW", 0);
             if (System.getenv("OLD_URL").equals(System.getenv("NEW_URL"))) throw new IllegalArgumentException("both URLs are the same");
+            boolean isComplete = true;
             for (String name : names.length > 0 ? List.of(names) : queuesOf(from)) {
-                System.out.println(name + ": " + move(new ActiveMQQueue(name), from, to) + " moved");
+                // Holdfast reserves these names, so such a queue needs another one.
+                String[] oldAndNew = name.startsWith("amq.") ? name.split("=", 2) : new String[] {name};
+                var target = new ActiveMQQueue(oldAndNew[oldAndNew.length - 1]);
+                if (create(target, to)) {
+                    System.out.println(name + ": " + move(new ActiveMQQueue(oldAndNew[0]), target, from, to) + " moved");
+                } else {
+                    isComplete = false;
+                }
             }
             from.close();
             to.close();
+            if (!isComplete) System.exit(1);
         } catch (Exception error) {
             System.err.println("The move has stopped, and the remaining messages are still in the old broker: " + error);
             System.exit(1);
@@ -61,12 +70,32 @@ public class MoveQueues {
         return names;
     }
 
-    static long move(ActiveMQQueue queue, ActiveMQConnection from, ActiveMQConnection to) throws Exception {
+    /** Creates even an empty queue, which may have to collect a virtual topic's messages. False if the broker rejects it. */
+    static boolean create(ActiveMQQueue queue, ActiveMQConnection to) throws Exception {
+        requireSingle(queue);
+        var session = to.createSession(true, ActiveMQSession.SESSION_TRANSACTED);
+        try {
+            session.createConsumer(queue).close();
+            return true;
+        } catch (Exception error) {
+            if (to.isTransportFailed()) throw error;
+            String name = queue.getPhysicalName();
+            String advice = name.startsWith("amq.") ? "; give it another name with the argument " + name + "=NEW_NAME" : "";
+            System.err.println(name + ": not moved, since the new broker rejects it: " + error.getMessage() + advice);
+            return false;
+        } finally {
+            session.close();
+        }
+    }
+
+    static void requireSingle(ActiveMQQueue queue) {
         if (queue.isPattern() || queue.isComposite()) throw new IllegalArgumentException("name each queue of " + queue + " by itself");
+    }
+
+    static long move(ActiveMQQueue queue, ActiveMQQueue newQueue, ActiveMQConnection from, ActiveMQConnection to) throws Exception {
+        requireSingle(queue);
         var source = from.createSession(true, ActiveMQSession.SESSION_TRANSACTED);
         var target = (ActiveMQSession) to.createSession(true, ActiveMQSession.SESSION_TRANSACTED);
-        // This creates even an empty queue, which may have to collect a virtual topic's messages.
-        target.createConsumer(queue).close();
         var producer = new ProducerId(new SessionId(to.getConnectionInfo().getConnectionId(), -1), ++producers);
         to.syncSendPacket(new ProducerInfo(producer));
         var consumer = source.createConsumer(queue);
@@ -82,7 +111,7 @@ public class MoveQueues {
                 if (received == null) throw new IllegalStateException(queue + " still has messages: stop its clients, and run this again");
             }
             for (long count = 1, bytes = 0; received != null; count++) {
-                send(received, new MessageId(producer, ++moved), queue, target);
+                send(received, new MessageId(producer, ++moved), newQueue, target);
                 bytes += received.getSize();
                 received = count < BATCH_MESSAGES && bytes < BATCH_BYTES ? (ActiveMQMessage) consumer.receiveNoWait() : null;
             }

@@ -6,6 +6,7 @@ import shlex
 import subprocess
 
 import pytest
+import stomp
 
 import servers
 from cases.jms.activemq import INSTALLED, ActiveMQ, java
@@ -39,3 +40,19 @@ def test_an_application_moves_with_its_messages_and_back() -> None:
         sent = shell(f"{application} before", there)
         assert shell(" ".join([move.strip(), *re.findall(r"(.*):", printed)]), back) == printed
         assert shell(f"{application} after", back) == sent
+
+
+def test_a_queue_with_a_reserved_name_stops_no_other_and_can_be_renamed() -> None:
+    with ActiveMQ() as original, brokers.new_holdfast("renamed", 1, ["--listeners=openwire"]) as cluster:
+        sender = stomp.Connection12([("127.0.0.1", original.stomp_port)])
+        sender.connect(wait=True)
+        for queue in "amq.first", "second":
+            sender.send(f"/queue/{queue}", queue, persistent="true")
+        sender.disconnect(receipt="sent")
+        variables = os.environ | side("OLD", original.openwire_port) | side("NEW", cluster.listeners()["openwire"])
+        command = [*java(), str(DOCS / "examples/activemq/MoveQueues.java")]
+        first = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+        assert (first.returncode, first.stdout) == (1, "second: 1 moved\n"), first.stderr
+        assert "amq.first=NEW_NAME" in first.stderr
+        subprocess.run([*command, "amq.first=first"], env=variables, check=True)
+        assert [cluster.ready("/", queue) for queue in ("first", "second")] == [1, 1]
