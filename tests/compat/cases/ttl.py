@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from steps import NUMBERS, Before, Cases, Quiet, Step, Until, consume, declares, get, nack, on, publish, put, queue, wait
+from steps import NUMBERS, Before, Cases, Quiet, Step, Until, bind, consume, declares, exchange, get, nack, on, publish, put, queue, wait
 
 
 def dead_letter(message: Step, **arguments: Any) -> list[Step]:
@@ -86,14 +86,15 @@ CASES: Cases = {
         on(2, wait(), nack(1, requeue=False), wait(), nack(2, requeue=False), wait()),
     ],
     "cycle-of-expiry-is-cut": [
-        queue("d", x_message_ttl=20, x_dead_letter_exchange="", x_dead_letter_routing_key="q"),
-        queue(x_message_ttl=20, x_dead_letter_exchange="", x_dead_letter_routing_key="d"),
-        put("q", "m"),
-        Until("q", 0),
-        # On its way between the queues, the message is in neither count.
-        Quiet(1),
-        Until("d", 0),
-        Until("q", 0),
+        exchange("back", "fanout"),
+        queue("d", x_message_ttl=20, x_dead_letter_exchange="back"),
+        queue(x_dead_letter_exchange="", x_dead_letter_routing_key="d"),
+        # This queue shows when the message would be back in `q`. It would stay there, since it has lost its expiration.
+        queue("witness"),
+        bind("q", "back"),
+        bind("witness", "back"),
+        put("q", "m", expiration="20"),
+        Until("witness", 1),
         get(),
         get("d"),
     ],
