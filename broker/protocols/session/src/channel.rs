@@ -7,6 +7,7 @@ use holdfast_amqp_codec::{BasicProperties, ContentHeader, Method, MethodId, Prop
 use crate::adapter::amqp1_links::{LinkEvent, LinkInput};
 use crate::amqp1_preserved_fields::without_origin;
 use crate::confirms::Confirms;
+use crate::consumer_numbers::ConsumerNumbers;
 use crate::frame_assembly::{Assembly, Content, Input, PUBLISH};
 use crate::header_truncation::truncate_to_fit;
 use crate::jms::shared_credit::SharedCredit;
@@ -122,7 +123,7 @@ pub(crate) struct Channel {
     pub closes_later: bool,
     pub last_queue: ShortStr,
     pub consumers: BTreeMap<u32, Consumer>,
-    pub last_consumer: u32,
+    pub consumer_numbers: ConsumerNumbers,
     /// Prefetch limit of future consumers. Set by `basic.qos` with global=false; 0 = no limit.
     pub consumer_prefetch: u16,
     /// Prefetch limit that all consumers of the channel share. Set by `basic.qos` with global=true; 0 = no limit.
@@ -148,7 +149,7 @@ impl Channel {
             closes_later: false,
             last_queue: ShortStr::EMPTY,
             consumers: BTreeMap::new(),
-            last_consumer: 0,
+            consumer_numbers: ConsumerNumbers::default(),
             consumer_prefetch: 0,
             channel_prefetch: 0,
             held: VecDeque::new(),
@@ -320,6 +321,18 @@ impl Channel {
     pub fn unsettled(&self) -> impl Iterator<Item = u64> {
         let in_transaction = self.transaction.iter().flat_map(|open| open.settled.iter().map(|(_, run)| run));
         self.unacked.runs().chain(in_transaction).map(|run| run.handle.queue)
+    }
+
+    /// A number that no consumer of this channel has, and no unsettled delivery.
+    pub fn new_consumer_number(&mut self) -> u32 {
+        self.consumer_numbers.next(|| {
+            let in_transaction = self.transaction.iter().flat_map(|open| open.settled.iter().map(|(_, run)| run));
+            let holders = self.unacked.runs().chain(in_transaction).map(|run| run.handle.consumer);
+            holders
+                .chain(self.held.iter().map(|(consumer, _)| *consumer))
+                .chain(self.consumers.keys().copied())
+                .collect()
+        })
     }
 
     /// Returns all unacknowledged deliveries to their queues.

@@ -146,8 +146,7 @@ impl Channel {
             Method::BasicCancel { consumer_tag, no_wait } => self.cancel(consumer_tag, no_wait, id, shared),
             Method::BasicGet { queue, no_ack } => {
                 let queue = self.queue_name(queue, id)?;
-                self.last_consumer += 1;
-                let consumer = self.last_consumer;
+                let consumer = self.new_consumer_number();
                 self.call(
                     Call::Get { queue, consumer, no_ack },
                     PendingResponse::Get { consumer, no_ack },
@@ -196,8 +195,7 @@ impl Channel {
             let text = format!("attempt to reuse consumer tag '{tag}'");
             return Err(AmqpError::new(ReplyCode::NotAllowed, text, id));
         }
-        self.last_consumer += 1;
-        let number = self.last_consumer;
+        let number = self.new_consumer_number();
         let tag = if tag.is_empty() {
             let (seed, generation) = (shared.config.tag_seed, self.id.generation);
             ShortStr::truncated(&format!("amq.ctag-{seed:016x}-{generation:x}-{number:x}"))

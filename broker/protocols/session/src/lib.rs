@@ -13,6 +13,7 @@ mod close_channel_on_error;
 mod config;
 mod confirms;
 mod connection;
+mod consumer_numbers;
 mod consumer_timeouts;
 mod drain_after_disconnect;
 mod engine_request_types;

@@ -104,7 +104,7 @@ pub struct ChannelRef {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConsumerId {
     pub channel: ChannelRef,
-    /// Never reused in the same channel, even after a cancel.
+    /// A channel uses it again only after 2^32 others, and once its consumer has ended and holds no message.
     pub number: u32,
 }
 

@@ -154,7 +154,7 @@ impl Channel {
                 self.share_credit(credit, shared)?
             }
             LinkInput::Credit(credit) => {
-                shared.out.request(Request::Credit { channel: self.id, consumer: self.last_consumer, credit })
+                shared.out.request(Request::Credit { channel: self.id, consumer: self.consumer_numbers.last, credit })
             }
             LinkInput::Settle { tag, outcome } => self.settle(tag, false, outcome, MethodId::NONE, shared)?,
         }

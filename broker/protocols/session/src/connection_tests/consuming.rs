@@ -144,6 +144,23 @@ fn basic_get_delivers_one_message_with_its_own_tag() {
 }
 
 #[test]
+fn after_four_billion_gets_the_numbers_in_use_are_left_out() {
+    let (mut script, channel, consumer) = with_deliveries(0);
+    let get = |script: &mut Script, no_ack| {
+        script.send(1, Method::BasicGet { queue: short("q"), no_ack });
+        let [Request::Call { call: Call::Get { consumer, .. }, .. }] = script.requests()[..] else { panic!("no get") };
+        script.reply(channel, Reply::Got { delivery: delivery(9, 1), remaining: 0 });
+        script.seen();
+        script.settles();
+        consumer
+    };
+    let (settled, unacked) = (get(&mut script, true), get(&mut script, false));
+    assert_eq!([consumer, settled, unacked], [1, 2, 3]);
+    script.connection.channels.get_mut(&1).unwrap().consumer_numbers.last = u32::MAX - 1;
+    assert_eq!([(); 3].map(|()| get(&mut script, true)), [u32::MAX, 2, 4]);
+}
+
+#[test]
 fn a_consumer_without_a_tag_gets_a_generated_one() {
     let (mut script, channel) = Script::with_channel();
     let mut tags = std::collections::BTreeSet::new();
