@@ -35,7 +35,7 @@ pub struct Command {
 }
 
 const OF_ALL: [&str; 6] = ["node", "longnames", "quiet", "silent", "timeout", "formatter"];
-const OF_LISTS: [&str; 1] = ["no-table-headers"];
+const OF_LISTS: [&str; 2] = ["no-table-headers", "escape-formulas"];
 /// Pairs of options that contradict each other.
 const CONTRARY: [[&str; 2]; 6] = [
     ["global", "vhost"],
@@ -245,6 +245,9 @@ impl Command {
         }
         if self.kind != Kind::List && [Formatter::Csv, Formatter::PrettyTable].contains(&args.formatter) {
             return Some(format!("{name} prints no list, so --formatter can only be json"));
+        }
+        if args.escape_formulas && args.formatter != Formatter::Csv {
+            return Some("--escape-formulas needs --formatter csv".to_owned());
         }
         let count = args.arguments.len();
         (!self.takes_arguments(count)).then(|| format!("{name} does not take {count} arguments"))

@@ -35,7 +35,7 @@ pub struct CtlArgs {
     /// Seconds to wait for the response; 60 for most commands.
     #[arg(short, long)]
     timeout: Option<u64>,
-    /// `csv` and `pretty_table` are only for lists.
+    /// `csv` and `pretty_table` are only for lists. Add --escape-formulas if a spreadsheet will open the output.
     #[arg(long, value_enum, default_value_t = Formatter::Table)]
     pub(super) formatter: Formatter,
     /// The virtual host.
@@ -44,6 +44,9 @@ pub struct CtlArgs {
     /// Print a list without its header.
     #[arg(long)]
     pub(super) no_table_headers: bool,
+    /// Put ' before each text that a spreadsheet would run as a formula, such as the name `=1+1`.
+    #[arg(long)]
+    pub(super) escape_formulas: bool,
     /// Priority of a policy.
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     pub(super) priority: i64,

@@ -25,6 +25,16 @@ fn quoted(text: &str) -> String {
     }
 }
 
+/// Makes a spreadsheet take a value for text. Depending on its locale, it also begins a new cell after a semicolon, and
+/// a new row after a carriage return. Numbers stay as they are.
+fn without_formulas(text: &str) -> String {
+    let escaped = |part: &str| {
+        let is_formula = part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']);
+        if is_formula { format!("'{part}") } else { part.to_owned() }
+    };
+    if text.parse::<i64>().is_ok() { text.to_owned() } else { text.split_inclusive([';', '\r']).map(escaped).collect() }
+}
+
 pub fn table(args: &CtlArgs, title: &str, columns: &[String], rows: &[BTreeMap<String, Json>]) -> String {
     let has_header = !args.silent && !args.no_table_headers && !rows.is_empty();
     let cells =
@@ -34,7 +44,8 @@ pub fn table(args: &CtlArgs, title: &str, columns: &[String], rows: &[BTreeMap<S
     match args.formatter {
         Formatter::Json => format!("{}\n", json!(rows)),
         Formatter::Csv => {
-            lines.map(|line| line.iter().map(|it| quoted(it)).collect::<Vec<_>>().join(",") + "\n").collect()
+            let value = |it: &String| if args.escape_formulas { quoted(&without_formulas(it)) } else { quoted(it) };
+            lines.map(|line| line.iter().map(value).collect::<Vec<_>>().join(",") + "\n").collect()
         }
         Formatter::Table => title + &lines.map(|line| line.join("\t") + "\n").collect::<String>(),
         Formatter::PrettyTable => title + &framed(&lines.collect::<Vec<_>>()),
@@ -60,6 +71,12 @@ fn framed(lines: &[Vec<String>]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn formulas_become_text_and_numbers_stay() {
+        let values = ["=1+1", " @a", "+a", "-1+1", "a;=b", "a\r=b", "a=b", "-1"];
+        assert_eq!(values.map(without_formulas), ["'=1+1", "' @a", "'+a", "'-1+1", "a;'=b", "a\r'=b", "a=b", "-1"]);
+    }
 
     #[test]
     fn csv_values_are_quoted_when_needed() {

@@ -338,6 +338,10 @@ async fn the_options_and_arguments_of_rabbitmqctl_work() {
         "name,messages,operator_policy\nq,2,\n",
     )
     .await;
+    ctl.says(&["-q", "add_vhost", "=1+1"], "");
+    ctl.says(&["-s", "list_vhosts", "--formatter", "csv", "--escape-formulas"], "/\n'=1+1\na\n");
+    ctl.says(&["-s", "list_vhosts", "--formatter", "csv"], "/\n=1+1\na\n");
+    ctl.says(&["-q", "delete_vhost", "=1+1"], "");
     ctl.fails(&["list_queues", "name", "mesages"], 64, "no column mesages");
     ctl.says(&["-s", "list_queues", "--offline"], "");
     ctl.says(&["-s", "list_queues", "--online"], "q\t2\n");
