@@ -42,6 +42,10 @@ class Tools(Case):
             self.assertLessEqual({*partition.replicas, *partition.isrs}, set(metadata.brokers))
             self.assertEqual(partition.replicas, replicas)
 
+    def test_there_are_as_many_brokers_as_a_health_check_wants(self) -> None:
+        wanted = self.configs("broker", "0")["offsets.topic.replication.factor"]
+        self.assertEqual(int(wanted.value), len(self.admin.list_topics(timeout=PATIENCE).brokers))
+
     def test_a_factor_above_the_limit_shows_as_the_limit(self) -> None:
         done(self.admin.create_topics([NewTopic(self.name, 1, 30)]))
         until("the topic", lambda: self.replicas() == [(16, 16)])

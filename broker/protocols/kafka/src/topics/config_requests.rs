@@ -39,6 +39,8 @@ const BROKER_KEYS: &[Key] = &[
     key("min.insync.replicas", Kind::Int(1), "1"),
     key("num.partitions", Kind::Int(1), "1"),
     key("offsets.retention.minutes", Kind::Int(1), "10080"),
+    // Health checks, such as Micronaut's, want to see this many brokers, and clients see one.
+    key("offsets.topic.replication.factor", Kind::Int(1), "1"),
 ];
 
 /// New values by name. `None` returns a setting to its default.
