@@ -94,6 +94,8 @@ pub struct Metrics {
     pub connections: u64,
     /// New connections that wait for earlier logins to finish.
     pub waiting_connections: u64,
+    /// Those that were closed instead, since they sent too much or waited too long.
+    pub closed_waiting_connections: u64,
     pub channels: u64,
     pub consumers: u64,
     /// Queues led here, and transient queues of this member. The sum over all members is the number of the cluster's

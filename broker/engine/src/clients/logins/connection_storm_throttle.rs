@@ -49,6 +49,15 @@ pub(crate) struct Admission {
     /// The inputs of admitted connections that the member has yet to handle.
     released: Vec<Input>,
     next_warning: Instant,
+    unlogged: ClosedConnections,
+    next_log_of_closed: Instant,
+}
+
+/// How many waiting connections were closed, by cause.
+#[derive(Default)]
+struct ClosedConnections {
+    sent_too_much: u64,
+    waited_too_long: u64,
 }
 
 impl Admission {
@@ -81,6 +90,7 @@ impl Admission {
                 (waiting.bytes, self.waiting_bytes) = (waiting.bytes + size, self.waiting_bytes + size);
                 waiting.inputs.push(input);
                 if waiting.bytes >= WAITING_BYTES && self.waiting_bytes > MAX_WAITING_BYTES {
+                    self.unlogged.sent_too_much += 1;
                     self.close(conn, cx);
                 } else if waiting.bytes >= WAITING_BYTES {
                     cx.outputs.push_back(Output::ClientPause { conn, paused: true });
@@ -104,6 +114,7 @@ impl Admission {
     }
 
     fn close(&mut self, conn: ConnId, cx: &mut Cx) {
+        cx.metrics.closed_waiting_connections += 1;
         cx.outputs.extend(self.end_wait(conn).map(|_| Output::ClientClose { conn }));
     }
 
@@ -168,8 +179,26 @@ impl Admission {
         while self.longest_wait(cx.now) >= LONGEST_WAIT
             && let Some(&oldest) = self.waiting.keys().next()
         {
+            self.unlogged.waited_too_long += 1;
             self.close(oldest, cx);
         }
+        self.log_closed(cx);
+    }
+
+    fn log_closed(&mut self, cx: &mut Cx) {
+        let ClosedConnections { sent_too_much, waited_too_long } = self.unlogged;
+        if sent_too_much + waited_too_long == 0 || cx.now < self.next_log_of_closed {
+            return;
+        }
+        (self.unlogged, self.next_log_of_closed) = (ClosedConnections::default(), cx.now + WARN_EVERY);
+        let text = format!(
+            "closed new connections before their login: {sent_too_much} sent data while the {} MiB for waiting \
+             connections were full, and {waited_too_long} had waited for {} s; let clients wait for their login before \
+             they publish, and reconnect with backoff",
+            MAX_WAITING_BYTES >> 20,
+            LONGEST_WAIT.as_secs()
+        );
+        cx.event(Severity::Warning, text);
     }
 }
 
@@ -215,7 +244,10 @@ mod tests {
         }
         assert!(matches!(cx.outputs.back(), Some(Output::ClientClose { conn: ConnId(3) })));
         (0..3).for_each(|_| assert_eq!(next(&mut admission, &mut cx).len(), 2));
-        assert_eq!(admission.waiting_bytes, 0);
+        assert_eq!((admission.waiting_bytes, cx.metrics.closed_waiting_connections), (0, 1));
+        cx.outputs.clear();
+        (0..2).for_each(|_| admission.tick(&mut cx));
+        assert!(matches!(cx.outputs.make_contiguous(), [Output::Event(event)] if event.text.contains(": 1 sent data")));
     }
 
     #[test]
@@ -227,7 +259,10 @@ mod tests {
         assert!(matches!(next(&mut admission, &mut cx)[..], [Input::ClientConnected { conn: ConnId(4), .. }]));
         cx.now = cx.now + LONGEST_WAIT;
         admission.tick(&mut cx);
-        assert!(matches!(cx.outputs.make_contiguous(), [Output::Event(_), Output::ClientClose { conn: ConnId(3) }]));
+        assert!(matches!(
+            cx.outputs.make_contiguous(),
+            [Output::Event(_), Output::ClientClose { conn: ConnId(3) }, Output::Event(_)]
+        ));
     }
 
     #[test]

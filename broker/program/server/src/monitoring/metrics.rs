@@ -508,7 +508,7 @@ impl Snapshot {
             ),
             (
                 "holdfast_cluster_alarm",
-                "1 while any member has an alarm, which blocks publishers on this member too",
+                "1 while any member has an alarm, which can block publishers on this member too",
                 u64::from(e.cluster_alarm),
             ),
             ("holdfast_connections_waiting", "New connections that wait for earlier logins", e.waiting_connections),
@@ -662,6 +662,11 @@ impl Snapshot {
                 "holdfast_publishes_refused",
                 "Publishes rejected because a queue was full or had too few in-sync replicas",
                 e.refused,
+            ),
+            (
+                "holdfast_connections_closed_waiting",
+                "New connections that were closed while they waited for earlier logins",
+                e.closed_waiting_connections,
             ),
             (
                 "holdfast_commands_resent",
