@@ -26,6 +26,8 @@ enum UnusableFile {
     Unreadable(#[from] std::io::Error),
     #[error(transparent)]
     NotText(#[from] utf8_utf16_decoding::NotText),
+    #[error("the definitions are empty: send or name a file with a JSON object")]
+    Empty,
     #[error(transparent)]
     Invalid(#[from] InvalidDefinitions),
     #[error(transparent)]
@@ -47,11 +49,11 @@ pub(crate) async fn from_request(headers: &HeaderMap, body: Bytes) -> Result<Def
     Err(Refusal::bad(format!("the form has no field `{FIELD}` with the definitions")))
 }
 
-/// Reads definitions in UTF-8 or UTF-16. Nothing at all is an empty document, as in RabbitMQ.
+/// Reads definitions in UTF-8 or UTF-16. Nothing at all is an error, since it is what a failed export leaves.
 async fn read(bytes: Bytes) -> Result<Definitions, UnusableFile> {
     let read = move || {
         let text = utf8_utf16_decoding::decode(&bytes)?;
-        Ok(Definitions::new(if text.is_empty() { "{}".to_owned() } else { text })?)
+        if text.trim().is_empty() { Err(UnusableFile::Empty) } else { Ok(Definitions::new(text)?) }
     };
     // That can take seconds.
     tokio::task::spawn_blocking(read).await?

@@ -623,6 +623,9 @@ async fn definitions_come_back(at: &[SocketAddr]) {
     let root = guest(at[0]);
     root.steps(&[
         ("PUT", "vhosts/copied", NONE, 201),
+        ("POST", "definitions", NONE, 400),
+        ("POST", "definitions/copied", NONE, 400),
+        ("POST", "holdfast/definitions/check", NONE, 400),
         ("PUT", "queues/copied/q", json!({"durable": true, "arguments": {"x-max-length": 3}}), 201),
         ("PUT", "exchanges/copied/x", json!({"type": "headers", "durable": true}), 201),
         ("POST", "bindings/copied/e/x/q/q", json!({"arguments": {"x-match": "all", "a": 1}}), 201),
