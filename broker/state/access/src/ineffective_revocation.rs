@@ -7,13 +7,17 @@ use holdfast_machines::meta::{Acl, AclOperation, AclPattern, AclResource, MetaMa
 
 /// How many existing queues are tried for one ACL.
 const MAX_SAMPLES: usize = 20;
+const DEFAULT_EXCHANGE: &str = "amq.default";
 
 /// Its text is a warning.
 pub struct IneffectiveRevocation<'a> {
     user: &'a str,
     vhost: &'a str,
     acl: &'a Acl,
-    permission: Permission,
+    /// The pattern that covers the ACL's resource.
+    permission: Option<Permission>,
+    /// As in RabbitMQ, whoever may write to the default exchange can publish to every queue, and so to every partition.
+    reaches_by_default_exchange: bool,
 }
 
 fn permissions_for(acl: &Acl) -> &'static [Permission] {
@@ -58,19 +62,27 @@ impl<'a> IneffectiveRevocation<'a> {
             (covers_all && !matches!(pattern, "" | "^$"))
                 || (acl.pattern == AclPattern::Prefix && pattern.replace('\\', "").contains(&acl.name))
                 || samples.iter().any(|name| meta.may(user, vhost, permission, name))
-        })?;
-        Some(Self { user, vhost, acl, permission })
+        });
+        let reaches_by_default_exchange = acl.resource == AclResource::Topic
+            && matches!(acl.operation, AclOperation::Write | AclOperation::All)
+            && meta.may(user, vhost, Write, DEFAULT_EXCHANGE);
+        let found = Self { user, vhost, acl, permission, reaches_by_default_exchange };
+        (permission.is_some() || reaches_by_default_exchange).then_some(found)
     }
 }
 
 impl fmt::Display for IneffectiveRevocation<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { user, vhost, acl, permission } = self;
+        let Self { user, vhost, acl, permission, reaches_by_default_exchange } = self;
         write!(
             out,
             "the ACL for {acl} is revoked, but the {} permission of user '{user}' in vhost '{vhost}' still grants \
              access: narrow that pattern",
-            permission.name()
-        )
+            permission.unwrap_or(Write).name()
+        )?;
+        if *reaches_by_default_exchange {
+            write!(out, "; the write permission on {DEFAULT_EXCHANGE} lets an AMQP client publish to every partition")?;
+        }
+        Ok(())
     }
 }

@@ -160,6 +160,12 @@ class Acls(AclCase):
             self.logged(f"on topic 'log' is revoked, but the {permission} permission of user '{self.user}'")
         self.tenant.audited(action="acl.delete", object=self.user, detail="Write on topic 'log'")
 
+    def test_the_default_exchange_still_grants_writing(self) -> None:
+        self.tenant.permit(self.user, configure="", write="^amq.default$", read="")
+        self.put(row("Write"))
+        self.put()
+        self.logged("the write permission on amq.default lets an AMQP client publish to every partition")
+
     def test_those_of_the_operator_cannot_be_changed(self) -> None:
         self.tenant.permit(self.user)
         self.put(row("Write"), managed_by_operator=True)
