@@ -103,7 +103,7 @@ class Tour(KafkaTest):
         expect(self.card("Topics")).to_contain_text(self.topic)
         self.look("kafka-connection")
         self.go("Groups")
-        expect(self.row(self.group)).to_contain_text(f"Stable{self.topic}1114")
+        expect(self.row(self.group)).to_contain_text(f"active{self.topic}1114")
         self.look("groups")
         self.follow(self.group)
         expect(self.card("Members")).to_contain_text(f"{self.topic}: 0, 1 and 2")
@@ -214,6 +214,18 @@ class Actions(KafkaTest):
         expect(self.card("Settings")).to_contain_text("cleanup.policy")
         expect(self.page.get_by_role("main").get_by_role("button")).to_have_text(["Produce"])
 
+    def test_long_names_leave_space_for_the_lag(self) -> None:
+        vhost, name = "production-europe-west-payments", "dbserver1.inventory.customer_shipping_addresses"
+        api(f"vhosts/{vhost}", method="PUT")
+        self.addCleanup(api, f"vhosts/{vhost}", method="DELETE")
+        self.addCleanup(self.close_pages)
+        api(f"permissions/{vhost}/guest", method="PUT", configure=".*", write=".*", read=".*")
+        api(f"queues/{vhost}/{name}", method="PUT", durable=True, arguments={"x-queue-type": "stream", "x-max-age": "7D", "x-max-length-bytes": 10**10})
+        for kind in "Topics", "Streams":
+            self.go(kind)
+            expect(self.row(name)).to_be_visible()
+            self.assertFalse(self.page.locator(".scrolls").evaluate("it => it.scrollWidth > it.clientWidth"), kind)
+
     def test_the_page_of_a_user(self) -> None:
         api("users/shop", method="PUT", password="secret", tags="monitoring")
         api("permissions/%2F/shop", method="PUT", configure="", write="^orders$", read=".*")
@@ -222,7 +234,13 @@ class Actions(KafkaTest):
         acls = [{"resource_type": "group", "name": MARKUP, "pattern_type": "prefix", "operation": it} for it in ("Read", "Describe")]
         api("holdfast/acls/%2F/shop", method="PUT", acls=acls, managed_by_operator=True)
         self.go("Users and virtual hosts")
+        expect(self.row("shop").filter(has_text="^orders$")).to_contain_text("and Kafka ACLs")
+        api("permissions/%2F/shop", method="PUT", configure="", write="", read="")
+        expect(self.card("Users")).to_contain_text("only Kafka ACLs")
+        api("permissions/%2F/shop", method="PUT", configure="", write="^amq.default$", read="")
         self.follow("shop")
+        expect(self.page.get_by_text("publish to every queue and Kafka partition")).to_be_visible()
+        api("permissions/%2F/shop", method="PUT", configure="", write="^orders$", read=".*")
         expect(self.card("Tags and limits")).to_contain_text("17")
         expect(self.card("Topic permissions")).to_contain_text("amq.topic^eunothing")
         expect(self.card("Kafka ACLs")).to_contain_text(f"{MARKUP} prefixRead, Describe")

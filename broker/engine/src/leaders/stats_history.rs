@@ -48,6 +48,13 @@ fn counters(sample: &Sample) -> [u64; 4] {
 }
 
 impl TimeSeries {
+    /// For counters that were 0 at the step before this one. Without that step, their first growth would be missing.
+    fn from_zero(step: u32) -> TimeSeries {
+        let mut line = TimeSeries::default();
+        line.record(step.saturating_sub(1), &Sample::default(), 1);
+        line
+    }
+
     /// What has happened since the last step. The counters of `now` are totals.
     fn moved_until(&self, now: &Sample) -> [u32; 4] {
         let now = counters(now);
@@ -133,6 +140,8 @@ pub(crate) struct StatsHistory {
     readers: BTreeMap<QueueId, TimeSeries>,
     /// The last recorded steps of the sums and of the queues.
     done: (u64, u64),
+    /// The newest queue of the cluster at the last step of the queues. `None` if the metadata were not current then.
+    newest_queue: Option<QueueId>,
 }
 
 impl Leaders {
@@ -155,7 +164,10 @@ impl Leaders {
                 sum.unacked += stats.unacked;
                 if with_queues && let Some(sample) = present(machine, queue) {
                     let max_steps = (KEPT_MS / QUEUE_STEP_MS) as u32;
-                    history.queues.entry(queue).or_default().record(queue_step as u32, &sample, max_steps);
+                    let is_new = history.newest_queue.is_some_and(|newest| queue > newest);
+                    let begin =
+                        || if is_new { TimeSeries::from_zero(queue_step as u32) } else { TimeSeries::default() };
+                    history.queues.entry(queue).or_insert_with(begin).record(queue_step as u32, &sample, max_steps);
                 }
             }
         }
@@ -166,8 +178,13 @@ impl Leaders {
             history.readers.retain(|queue, _| cx.stream_traffic.contains_key(queue));
             for (queue, traffic) in &cx.stream_traffic {
                 let max_steps = (KEPT_MS / QUEUE_STEP_MS) as u32;
-                history.readers.entry(*queue).or_default().record(queue_step as u32, &traffic.totals(), max_steps);
+                let line = history.readers.entry(*queue).or_insert_with(|| TimeSeries::from_zero(queue_step as u32));
+                line.record(queue_step as u32, &traffic.totals(), max_steps);
             }
+        }
+        if with_queues || history.newest_queue.is_none() {
+            let meta = cluster.metadata().filter(|_| cluster.lease_fresh(cx));
+            history.newest_queue = meta.map(|meta| meta.queues().map(|(id, _)| id).max().unwrap_or_default());
         }
         self.history = history;
     }

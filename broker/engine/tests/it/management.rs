@@ -418,6 +418,22 @@ fn the_last_hour_of_a_queue_is_known_whoever_led_it() {
     }
 }
 
+#[test]
+fn the_history_of_a_new_queue_has_its_first_minute() {
+    let mut cluster = Cluster::ready(3);
+    cluster.run(Duration::from_secs(70));
+    let mut client = cluster.client(0);
+    client.declare(&mut cluster, "q");
+    (0..10).for_each(|_| client.publish(&mut cluster, "q", "m"));
+    cluster.run(Duration::from_secs(65));
+    let queue = Some(("/".to_owned(), "q".to_owned()));
+    let ManagementReply::History { samples, .. } = ask(&mut cluster, 2, ManagementAction::History { queue }) else {
+        panic!("no history")
+    };
+    let published: Vec<u64> = samples.iter().map(|(_, sample)| sample.published).collect();
+    assert_eq!(published[..3], [0, 10, 0]);
+}
+
 /// Regression: a member that led the queue again showed everything since its earlier lead as one sample.
 #[test]
 fn no_message_counts_twice_when_a_member_leads_a_queue_again() {

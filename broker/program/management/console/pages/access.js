@@ -1,6 +1,6 @@
 // Users with their permissions, and virtual hosts.
 
-import { get, mustBeNew, path, put, remove } from "../api.js";
+import { ApiError, get, mustBeNew, path, put, remove } from "../api.js";
 import { ask } from "../dialogs.js";
 import { fill, h, link, loading, named } from "../dom.js";
 import { names } from "../format.js";
@@ -39,6 +39,24 @@ function table(titles, rows) {
   );
 }
 
+/**
+ * Says in one line for each virtual host what a user may do there.
+ *
+ * @param {any[]} permissions
+ * @param {any[]} aclSets
+ */
+function grantsByVhost(permissions, aclSets) {
+  const vhosts = new Set([...permissions, ...aclSets].map((it) => it.vhost));
+  return [...vhosts].map((vhost) => {
+    const { configure, write, read } = permissions.find((it) => it.vhost === vhost) ?? {};
+    const patterns = `configure ${configure || "nothing"}, write ${write || "nothing"}, read ${read || "nothing"}`;
+    const withAcls = [configure, write, read].some((it) => it && it !== "^$")
+      ? `${patterns}, and Kafka ACLs`
+      : "only Kafka ACLs";
+    return h("div", {}, h("b", {}, named(vhost)), " ", aclSets.some((it) => it.vhost === vhost) ? withAcls : patterns);
+  });
+}
+
 export function page() {
   const users = h("section", { class: "card wide", "aria-label": "Users" }, loading());
   const vhosts = h("section", { class: "card wide", "aria-label": "Virtual hosts" }, loading());
@@ -47,6 +65,11 @@ export function page() {
     const [people, hosts, permissions, userLimits, vhostLimits] = await Promise.all(
       ["users", "vhosts", "permissions", "user-limits", "vhost-limits"].map(get),
     );
+    const aclSets = await get("holdfast/acls?columns=vhost,user").catch((error) => {
+      // During an upgrade, a member without ACLs may respond.
+      if (error instanceof ApiError && error.status === 404) return [];
+      throw error;
+    });
     const ofUser = (/** @type {string} */ name) =>
       userLimits.find((/** @type {any} */ it) => it.user === name)?.value ?? {};
     const ofVhost = (/** @type {string} */ name) =>
@@ -59,14 +82,8 @@ export function page() {
     ) => h("button", { type: "button", class: kind, "aria-label": label, onclick: act }, text);
     const rows = people.map((/** @type {any} */ user) => {
       const own = permissions.filter((/** @type {any} */ it) => it.user === user.name);
-      const list = own.map((/** @type {any} */ it) =>
-        h(
-          "div",
-          {},
-          h("b", {}, named(it.vhost)),
-          ` configure ${it.configure || "nothing"}, write ${it.write || "nothing"}, read ${it.read || "nothing"}`,
-        ),
-      );
+      const acls = aclSets.filter((/** @type {any} */ it) => it.user === user.name);
+      const list = grantsByVhost(own, acls);
       return [
         h("a", { href: link("users", user.name) }, h("b", {}, named(user.name))),
         user.tags.map((/** @type {string} */ tag) => h("span", { class: "tag" }, tag)),

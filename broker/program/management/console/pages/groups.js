@@ -13,10 +13,16 @@ export const groupLink = (/** @type {string} */ vhost, /** @type {string} */ nam
 /** @param {any} it anything with a lag */
 export const behindBy = (it) => (it.lag > 0 ? duration(it.lag_ms) : "–");
 
-/** @param {any} group */
-export function groupState({ state, lag }) {
-  const level = state === "Stable" ? "good" : state !== "Empty" || lag > 0 ? "warn" : "";
-  return h("span", { class: `state ${level}` }, state);
+/**
+ * The pages of topics and streams know only whether a group has members. So all pages use these words, not Kafka's.
+ *
+ * @param {any} group with Kafka's `state`, or else with `active`
+ */
+export function groupState({ state, active, lag }) {
+  const shown = (/** @type {string} */ level, /** @type {string} */ text) =>
+    h("span", { class: `state ${level}`, title: state && `Kafka's state: ${state}` }, text);
+  if (state ? state === "Stable" : active) return shown("good", "active");
+  return state && state !== "Empty" ? shown("warn", "rebalancing") : shown(lag > 0 ? "warn" : "", "no members");
 }
 
 /** @param {{ vhost: string, topics: string[] }} group */

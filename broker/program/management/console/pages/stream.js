@@ -8,7 +8,7 @@ import { fill, h, link, named } from "../dom.js";
 import { count, duration, moment, perSecond, size } from "../format.js";
 import { stateOf } from "../majority.js";
 import { may } from "../session.js";
-import { groupLink } from "./groups.js";
+import { groupLink, groupState } from "./groups.js";
 import { byRate, clientOf, drawPublishers, rateOf, table } from "./publishers.js";
 import { drawAdvice, drawBindings, drawCopies, drawRules } from "./queue.js";
 import { state } from "./queues.js";
@@ -134,7 +134,9 @@ function drawOffsets(card, stream, names, refresh) {
   const row = (/** @type {any} */ it) => [
     [groupOf(it) ? groupLink(stream.vhost, groupOf(it)) : named(it.name)],
     [
-      h("span", { class: it.active ? "state good" : "state" }, it.active ? "active" : "no consumer"),
+      groupOf(it)
+        ? groupState(it)
+        : h("span", { class: it.active ? "state good" : "state" }, it.active ? "active" : "no consumer"),
       it.waiting > 0 && h("small", { class: "whole" }, `${count(it.waiting)} waiting`),
     ],
     [it.offset],

@@ -74,7 +74,7 @@ export function page() {
     ".",
   );
   return {
-    element: h("div", {}, h("h1", {}, "Streams"), table.element, hint),
+    element: h("div", { class: "dense" }, h("h1", {}, "Streams"), table.element, hint),
     refresh: () => table.refresh(),
     title: "Streams",
   };

@@ -6,7 +6,7 @@ import { RateChart, ratesOf } from "../chart.js";
 import { fill, h, link, named } from "../dom.js";
 import { at, count, duration, perSecond, size } from "../format.js";
 import { isMonitor, may } from "../session.js";
-import { behindBy, groupLink } from "./groups.js";
+import { behindBy, groupLink, groupState } from "./groups.js";
 import { byRate, clientOf, rateOf, totalOf } from "./publishers.js";
 import { state } from "./queues.js";
 import { Records } from "./records.js";
@@ -146,7 +146,7 @@ const groupsCard = (/** @type {string} */ vhost) =>
     texts: 2,
     row: (it) => [
       [isMonitor() || may("read", vhost, it.name) ? groupLink(vhost, it.name) : named(it.name)],
-      [h("span", { class: it.active ? "state good" : "state" }, it.active ? "active" : "no members")],
+      [groupState(it)],
       [count(it.lag)],
       [behindBy(it)],
     ],

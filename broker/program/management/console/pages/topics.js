@@ -20,8 +20,8 @@ export function topicState({ offline_partitions: offline, under_replicated_parti
 /** @param {any} topic */
 export function retention({ compacted, max_age_ms: age, max_length_bytes: bytes }) {
   const limits = [compacted && "compacted", age !== undefined && duration(age), bytes !== undefined && size(bytes)];
-  const text = limits.filter(Boolean).join(", ");
-  return h("span", { class: text ? "whole" : "state warn" }, text || "no limit");
+  const parts = limits.filter(Boolean).flatMap((limit) => [", ", h("span", { class: "whole" }, limit)]);
+  return parts.length > 0 ? h("span", {}, parts.slice(1)) : h("span", { class: "state warn" }, "no limit");
 }
 
 export function page() {
@@ -47,7 +47,7 @@ export function page() {
   });
   if (declares()) table.tools.append(button("New topic", create, "main"));
   return {
-    element: h("div", { class: "stacks" }, h("h1", {}, "Topics"), table.element),
+    element: h("div", { class: "stacks dense" }, h("h1", {}, "Topics"), table.element),
     refresh: () => table.refresh(),
     title: "Topics",
   };

@@ -18,6 +18,16 @@ const PERMISSIONS = ["configure", "write", "read"];
 const grantsNothing = (/** @type {string} */ text) => text === "" || text === "^$";
 const pattern = (/** @type {string} */ text) => [grantsNothing(text) ? "nothing" : h("code", {}, named(text))];
 
+/** @param {any} permissions those of one virtual host */
+function writesToDefaultExchange({ write }) {
+  try {
+    return write !== "" && new RegExp(write, "u").test("amq.default");
+  } catch {
+    // JavaScript cannot read some patterns that the member can.
+    return write.includes("default");
+  }
+}
+
 /** @param {string} name */
 export function page(name) {
   const facts = card("Tags and limits", "card wide");
@@ -48,6 +58,7 @@ export function page(name) {
     empty: "None. Its permissions also apply to Kafka's topics, groups and transactional ids.",
   });
   const overlap = h("p", { class: "warn" });
+  const reach = h("p");
   const element = h(
     "div",
     {},
@@ -55,6 +66,7 @@ export function page(name) {
     h("h1", {}, name),
     facts,
     permissions.element,
+    reach,
     topics.element,
     acls.element,
     overlap,
@@ -89,6 +101,13 @@ export function page(name) {
       ),
     );
     permissions.draw(patterns);
+    const open = patterns.filter(writesToDefaultExchange).map((/** @type {any} */ it) => it.vhost);
+    fill(
+      reach,
+      open.length > 0 &&
+        `In virtual host ${names(open)}, the write permission covers amq.default. As in RabbitMQ, that lets this user ` +
+          "publish to every queue and Kafka partition there, over AMQP, STOMP or OpenWire.",
+    );
     topics.draw(ofTopics);
     const sets = await aclSets();
     acls.draw(sets.flatMap(byResource));
