@@ -8,6 +8,7 @@ use crate::api::{AdminError, AdminErrorKind, AdminReply, ManagementReply, Stream
 use crate::cluster::queue_command_trait::Gateway;
 use crate::command_waiters::Waiter;
 use crate::io::AdminRequestId;
+use crate::kafka::stored_name;
 use crate::member::Member;
 use crate::peer_protocol::stream_reads::StreamId;
 
@@ -27,10 +28,14 @@ impl Member {
             StreamChange::Trim { before } => {
                 QueueCommand::Trim { queue, before: StreamStart::Offset { offset: before } }
             }
-            StreamChange::SetOffset { name, offset } => {
-                QueueCommand::ResetOffset { queue, name, to: Some(StreamStart::Offset { offset }) }
+            StreamChange::SetOffset { name, offset } => QueueCommand::ResetOffset {
+                queue,
+                name: stored_name(&name).to_owned(),
+                to: Some(StreamStart::Offset { offset }),
+            },
+            StreamChange::DeleteOffset { name } => {
+                QueueCommand::ResetOffset { queue, name: stored_name(&name).to_owned(), to: None }
             }
-            StreamChange::DeleteOffset { name } => QueueCommand::ResetOffset { queue, name, to: None },
         };
         self.cluster.admin_requests.expect_response(request, &self.cx);
         self.clients.ask(group, command, Waiter::StreamChange(request), &mut self.cluster);

@@ -19,6 +19,8 @@ use crate::peer_protocol::raft_group_ids::group_of;
 
 /// Marks the names of groups.
 pub const PREFIX: &str = "kafka:";
+/// Marks the names of other consumers that would look like those of groups.
+const NOT_A_GROUP: &str = "amqp:";
 pub(super) const REPORT_EVERY: Duration = Duration::from_secs(5);
 const KEPT_FOR: Duration = Duration::from_secs(12);
 
@@ -66,7 +68,21 @@ impl ConsumerGroupLags {
             active: it.has_members.then(ConsumerId::default),
             waiting: 0,
         });
-        // Two metrics must not have the same labels.
-        stream.named_consumers().chain(groups.filter(|group| stream.stored_offset(&group.name).is_none()))
+        stream.named_consumers().map(|it| NamedConsumer { name: shown_name(it.name), ..it }).chain(groups)
     }
+}
+
+/// A name that has the mark already gets another one, since two metrics must not have the same labels.
+fn needs_mark(name: &str) -> bool {
+    name.trim_start_matches(NOT_A_GROUP).starts_with(PREFIX)
+}
+
+/// Any reader of a stream chooses its own name, so none may be shown under that of a group.
+fn shown_name(stored: String) -> String {
+    if needs_mark(&stored) { format!("{NOT_A_GROUP}{stored}") } else { stored }
+}
+
+/// The name under which the offset of a consumer with this shown name is stored.
+pub(crate) fn stored_name(shown: &str) -> &str {
+    shown.strip_prefix(NOT_A_GROUP).filter(|rest| needs_mark(rest)).unwrap_or(shown)
 }

@@ -86,6 +86,7 @@ use crate::io::listener_settings::ListenerClient;
 use crate::peer_protocol::kafka::{KafkaMessage, KafkaQuery, QueryRequest, QueryResponse};
 use connection::Connection;
 pub use consumer_lag::PREFIX as KAFKA_GROUP_PREFIX;
+pub(crate) use consumer_lag::stored_name;
 pub(crate) use coordinator_forwarding::consumer_groups_queue;
 use in_flight_commands::{CompletedCommand, Sender};
 use peer_query_handler::Requester;

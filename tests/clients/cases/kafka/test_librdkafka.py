@@ -193,6 +193,23 @@ class Groups(Case):
         self.consumer().commit(offsets=[TopicPartition(self.name, 0, 3)], asynchronous=False)
         self.assertEqual(until("the lag", samples), ["7"])
 
+    def test_a_reader_cannot_take_the_name_of_a_group(self) -> None:
+        def lags() -> dict[str, int]:
+            return {it["name"]: it["lag"] for it in self.cluster.api("GET", *consumers)}
+
+        consumers, name = ("holdfast", "streams", "/", f"{self.name}#0", "consumers"), f"kafka:{self.name}"
+        self.produce(numbered(10))
+        self.consumer().commit(offsets=[TopicPartition(self.name, 0, 3)], asynchronous=False)
+        until("the group's lag", lambda: lags() == {name: 7})
+        with self.cluster.channel() as channel:
+            channel.basic_qos(prefetch_count=1)
+            for tag in name, f"amqp:{name}":
+                channel.basic_consume(f"{self.name}#0", print, consumer_tag=tag, arguments={"x-stream-automatic-offset-tracking": True})
+        self.assertEqual(self.cluster.api("GET", "holdfast", "groups", "/", self.name)["lag"], 7)
+        self.assertEqual(lags(), {name: 7, f"amqp:{name}": 0, f"amqp:amqp:{name}": 0})
+        self.cluster.api("PUT", *consumers, f"amqp:{name}", body={"to": 8})
+        self.assertEqual(lags(), {name: 7, f"amqp:{name}": 2, f"amqp:amqp:{name}": 0})
+
     def test_eager(self) -> None:
         self.share(heartbeat_interval_ms=300)
 
