@@ -117,7 +117,7 @@ pub enum Reason {
     CanaryPassing,
     /// Some members have no successful probe yet.
     CanaryPending,
-    /// A resource alarm blocks all publishers.
+    /// A member has a memory or disk alarm, which pauses the canary.
     CanaryBlocked,
     /// The canary fails on the members that the message names.
     CanaryFailing,

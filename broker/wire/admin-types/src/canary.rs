@@ -11,7 +11,7 @@ pub const CANARY_FEATURE: &str = "canary";
 pub enum CanaryState {
     Passing,
     Failing,
-    /// A memory or disk alarm blocks all publishers.
+    /// A member has a memory or disk alarm, which pauses the canary.
     Blocked,
     /// The member is not meant to serve clients now.
     #[default]

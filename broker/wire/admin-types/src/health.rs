@@ -191,7 +191,7 @@ pub struct Alarm {
     pub member: String,
     /// The member's memory is above the watermark: no client of any member can publish.
     pub memory: bool,
-    /// The member's disk is nearly full: no client of any member can publish.
+    /// The member's disk is nearly full: messages for queues and partitions with a replica on it have to wait.
     pub disk: bool,
     /// The member's transient queues use too much memory: clients that publish to them have to wait.
     pub transient_queues: bool,

@@ -1,4 +1,4 @@
-//! Reports members that are low on disk space or memory. Such an alarm blocks publishers in the whole cluster, but not
+//! Reports members that are low on disk space or memory. Such an alarm blocks publishers on any member, but not
 //! consumers.
 
 use std::collections::BTreeMap;
