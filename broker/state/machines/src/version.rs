@@ -76,6 +76,8 @@ impl MachineVersion {
     pub const LITERAL_NAMES: MachineVersion = MachineVersion(11);
     /// Adds [`crate::queue::QueueCommand::PublishOnce`] and [`crate::queue::mqtt_state::PacketId::Opened`].
     pub const MQTT_EXACTLY_ONCE: MachineVersion = MachineVersion(11);
+    /// Adds [`crate::meta::mqtt_sessions::SessionCommand::Supersede`].
+    pub const SUPERSEDED_WILLS: MachineVersion = MachineVersion(14);
     /// A will names its user, and is deleted with that user.
     pub const WILL_USERS: MachineVersion = MachineVersion(11);
     /// Queues, exchanges and MQTT sessions have owners ([`crate::meta::ChargedCommand`]), and shared subscriptions know

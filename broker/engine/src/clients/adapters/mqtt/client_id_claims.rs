@@ -12,6 +12,7 @@ use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::mqtt_engine_calls::{Connect, EXCHANGE, MqttReply, TAKEN_OVER, without_share};
 use holdfast_session::{Call, Refusal};
 
+use super::earlier_wills::step_before_claim;
 use super::state_machine_conversions::stored_message;
 use super::{MqttSessions, NextStep, declare_retained, queue_is_gone};
 use crate::amqp::convert_arguments_and_errors::{refusal_of, table_of};
@@ -256,6 +257,11 @@ impl MqttSessions {
             }
             _ => {
                 let command = command_to_claim(claim, connect, is_forced, gate, cx)?;
+                if let SessionCommand::ClaimWith { options, will: Some(will), is_forced: false, .. } = &command
+                    && let Some(step) = step_before_claim(&id, &options.user, will, meta, cluster)
+                {
+                    return Ok(step);
+                }
                 NextStep::Metadata(Box::new(MetaCommand::Mqtt { id, holder: client.id, command }))
             }
         })

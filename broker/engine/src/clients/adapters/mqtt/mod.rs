@@ -5,6 +5,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `client_id_claims` | client ids, and the permissions to take one |
+//! | `earlier_wills` | the will of a device that returns under another client id |
 //! | `http_auth_preflight` | what the HTTP back end must decide before a call |
 //! | `state_machine_conversions` | between the session's types and those of the machines |
 //! | `session_expiry_and_wills` | the wills and the expiry of sessions, on the leader of the metadata |
@@ -17,6 +18,7 @@
 
 mod client_counts;
 mod client_id_claims;
+mod earlier_wills;
 mod http_auth_preflight;
 pub(in crate::clients) mod offline_qos0;
 pub(crate) mod replica_memory_limits;

@@ -3,7 +3,7 @@
 //! There are no times here: the leader of the metadata measures how long a client has been gone, and proposes
 //! `WillSent` and `Expire`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -94,6 +94,9 @@ pub enum SessionCommand {
         queue: String,
         subscriber: u64,
     },
+    /// Ends the holder and keeps its will, because its client has returned under another id. Needs
+    /// [`MachineVersion::SUPERSEDED_WILLS`].
+    Supersede,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -102,6 +105,8 @@ pub(in crate::meta) struct MqttSessions {
     memory_accounts: MemoryAccounts,
     /// How many sessions have [`MqttSessionOptions::skips_qos_0`].
     skipping: usize,
+    /// The sessions that have a will, by its [`Will::subject`].
+    by_will: BTreeSet<(u32, ClientId)>,
 }
 
 codec_struct! {
@@ -116,6 +121,7 @@ codec_enum!(SessionCommand, "command for an MQTT session" {
     4 => Expire,
     5 => ClaimWith { options, clean_start, expiry_s, will, is_forced, predecessor },
     6 => Unsubscribe { queue, subscriber },
+    7 => Supersede,
 });
 
 const RETAINS: u8 = 1;
@@ -200,6 +206,24 @@ fn detached(mut will: Option<Box<Will>>) -> Option<Box<Will>> {
     will
 }
 
+impl Will {
+    /// Equal for the wills of one device, and rarely for others.
+    fn subject(&self, owner: Owner<'_>) -> u32 {
+        let parts = [owner.vhost.as_bytes(), owner.user.as_bytes(), &self.message.routing_key, self.distinctive_body()];
+        parts.into_iter().fold(0, crc32c::crc32c_append)
+    }
+
+    /// A retained will is the state of its topic. Other wills may share a topic, and name their devices in their bodies.
+    fn distinctive_body(&self) -> &[u8] {
+        if self.retain { &[] } else { &self.message.body }
+    }
+
+    fn is_like(&self, other: &Will) -> bool {
+        (self.retain, &self.message.routing_key, self.distinctive_body())
+            == (other.retain, &other.message.routing_key, other.distinctive_body())
+    }
+}
+
 impl ClientId {
     pub fn queue_name(&self) -> String {
         queue_names::of_session(&self.name)
@@ -239,6 +263,7 @@ impl MqttSessions {
         self.take(&id);
         self.memory_accounts.charge(session.owner(&id), bytes_of(&id, &session));
         self.skipping += usize::from(session.options.skips_qos_0);
+        self.by_will.extend(session.will.as_ref().map(|will| (will.subject(session.owner(&id)), id.clone())));
         self.by_id.insert(id, session);
     }
 
@@ -246,6 +271,9 @@ impl MqttSessions {
         let session = self.by_id.remove(id)?;
         self.memory_accounts.release(session.owner(id), bytes_of(id, &session));
         self.skipping -= usize::from(session.options.skips_qos_0);
+        if let Some(will) = &session.will {
+            self.by_will.remove(&(will.subject(session.owner(id)), id.clone()));
+        }
         Some(session)
     }
 
@@ -280,6 +308,20 @@ impl MqttSessions {
 impl MetaMachine {
     pub fn mqtt_session(&self, id: &ClientId) -> Option<&MqttSession> {
         self.mqtt.by_id.get(id)
+    }
+
+    /// The sessions of this user whose wills say the same as this one: the same topic, and unless they are retained, the
+    /// same body.
+    pub fn mqtt_sessions_with_will<'a>(
+        &'a self,
+        will: &'a Will,
+        owner: Owner<'a>,
+    ) -> impl Iterator<Item = (&'a ClientId, &'a MqttSession)> {
+        let subject = will.subject(owner);
+        let ids = self.mqtt.by_will.range((subject, ClientId::default())..).take_while(move |(it, _)| *it == subject);
+        ids.filter_map(|(_, id)| self.mqtt.by_id.get_key_value(id)).filter(move |(id, session)| {
+            session.owner(id) == owner && session.will.as_ref().is_some_and(|other| other.is_like(will))
+        })
     }
 
     /// The bytes of the records and their wills.
@@ -374,6 +416,10 @@ impl MetaMachine {
                 will: own.will.filter(|_| keeps_will),
                 ..own
             },
+            (SessionCommand::Supersede, Some(own)) => {
+                changes.extend((!own.is_released).then_some(Change::ClientIdTaken { from: holder }));
+                MqttSession { is_released: true, ..own }
+            }
             (SessionCommand::WillSent, Some(own)) => MqttSession { will: None, ..own },
             (SessionCommand::Expire, Some(own)) => MqttSession { expiry_s: 0, ..own },
         };
