@@ -85,6 +85,8 @@ pub(crate) enum Waiter {
     StreamChange(AdminRequestId),
     /// A pause of a queue, or its end.
     Pause(AdminRequestId),
+    /// A move that asks how much a queue takes.
+    Capacity(AdminRequestId),
     /// The same number as in [`Tracked::Kafka`].
     Kafka(u64),
     /// A Kafka client that changes a topic: the one at this position in its request.

@@ -1,8 +1,10 @@
-//! Lists Kafka topics with the streams that are their partitions, and the virtual hosts that have consumer groups.
+//! Lists Kafka topics with the streams that are their partitions, the virtual hosts that have consumer groups, and the
+//! groups that a user may see.
 
 use std::collections::BTreeSet;
 
-use holdfast_kafka::topics::{Topic, topic_of};
+use holdfast_access::{Gate, Identity, KafkaLogin};
+use holdfast_kafka::topics::{Catalog, Topic, View, topic_of};
 use holdfast_machines::meta::MetaMachine;
 
 use crate::api::{PartitionStream, TopicLayout, Vhosts};
@@ -12,6 +14,14 @@ pub(super) fn vhosts_with_groups(vhosts: &Vhosts, metadata: Option<&MetaMachine>
     let Some(meta) = metadata else { return Vec::new() };
     let names = vhosts.within(meta).into_iter().map(|(name, _)| name);
     names.filter(|name| consumer_groups_queue(meta, name).is_some()).map(str::to_owned).collect()
+}
+
+/// Those that the user could list as a Kafka client.
+pub(super) fn visible_groups(user: &Identity, vhost: &str, mut groups: Vec<String>, meta: &MetaMachine) -> Vec<String> {
+    let gate = Gate::new(meta, user, vhost).over_kafka(KafkaLogin::Authenticated);
+    let view = View { meta, vhost, catalog: &Catalog::default(), gate, defaults: &Default::default() };
+    groups.retain(|group| view.lists_group(group));
+    groups
 }
 
 pub(super) fn topics_in(vhosts: &Vhosts, only: Option<&str>, metadata: Option<&MetaMachine>) -> Vec<TopicLayout> {

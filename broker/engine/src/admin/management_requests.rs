@@ -13,8 +13,9 @@ use holdfast_machines::{Machine, MachineVersion, Publication};
 
 use crate::admin::access_reports::{access_of, access_report};
 use crate::admin::authorize_queue_access::QueueAccess;
+use crate::admin::capacity_for_moves::move_route;
 use crate::admin::list_runtime_parameters::listed_link_parameters;
-use crate::admin::list_topics::{topics_in, vhosts_with_groups};
+use crate::admin::list_topics::{topics_in, vhosts_with_groups, visible_groups};
 use crate::admin::match_imported_bindings::as_declared;
 use crate::admin::queue_and_policy_reports::queue_deletion;
 use crate::admin::scatter_gather::{
@@ -249,6 +250,16 @@ impl Member {
                     &headers,
                     self.cluster.metadata(),
                 )?));
+            }
+            ManagementAction::MoveRoutes { vhost, messages } => {
+                let meta = self.cluster.metadata();
+                let routes = messages.iter().filter_map(|message| Some(move_route(&vhost, message, meta?)));
+                return now(ManagementReply::MoveRoutes(routes.collect()));
+            }
+            ManagementAction::Capacity { queue } => return Ok(self.ask_for_capacity(request, queue)),
+            ManagementAction::VisibleGroups { user, vhost, groups } => {
+                let visible = self.cluster.metadata().map(|meta| visible_groups(&user, &vhost, groups, meta));
+                return now(ManagementReply::GroupNames(visible.unwrap_or_default()));
             }
             ManagementAction::ArchiveStatus => {
                 let status = self.backup_recovery.archive.status(&self.cluster, &self.cx);

@@ -16,13 +16,14 @@
 //! pauses and inspects a queue. `storable_password_hashes` checks what is stored of a password.
 //! `authorize_queue_access` looks up a queue and checks the user's permission. `message_flow_report` reports the paths
 //! from publishers to consumers, and `login_counts` a member's logins. `kafka_acls` lists and changes ACLs.
-//! `list_topics` lists Kafka topics.
+//! `list_topics` lists Kafka topics. `capacity_for_moves` tells a move how much its target queues take.
 
 mod access_reports;
 mod authorize_queue_access;
 pub(crate) mod availability;
 mod browse_stream;
 mod canary_queues;
+mod capacity_for_moves;
 mod conditional_delete;
 mod import_dry_run;
 mod kafka_acls;
@@ -60,8 +61,8 @@ pub use crate::api::{
     VhostTotals, Vhosts, ZoneFault,
 };
 pub use crate::api::{
-    CanaryNeeds, CanaryReadiness, DesiredTopic, PartitionStream, StreamChange, StreamPage, StreamPageMessage,
-    StreamStart, TopicLayout,
+    CanaryNeeds, CanaryReadiness, DesiredTopic, MoveRoute, PartitionStream, StreamChange, StreamPage,
+    StreamPageMessage, StreamStart, TopicLayout,
 };
 pub use crate::kafka::KAFKA_GROUP_PREFIX;
 pub use crate::stats::{

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::{Identity, ObjectKind, Operation};
 use holdfast_admin_types::{LostProgress, StepDone};
+use holdfast_machines::codec::Message;
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{MessageRef, QueueId, SessionId};
 use holdfast_machines::in_place_restore_types;
 use holdfast_machines::meta::{Binding, Component, Destination, LinkParameter, ParameterName, PolicyKind};
-use holdfast_machines::queue::{LostBatch, MessageGroupsReport, UnackedPage, UnackedPlace};
+use holdfast_machines::queue::{LostBatch, MessageGroupsReport, QueueCapacity, UnackedPage, UnackedPlace};
 
 use crate::admin::{self, AdminAction, AdminError, AdminErrorKind, AdminReply, ManagementAction, ManagementReply};
 use crate::admin::{Inspection, InspectionResult, NameSelector, PathEnd, Vhosts};
@@ -179,6 +180,11 @@ pub mod manage {
             ManagementReply::Reach(reach) => reach;
         Route { vhost: String, exchange: String, routing_key: String, headers: Arguments } -> Vec<String>:
             ManagementReply::Route(queues) => queues;
+        MoveRoutes { vhost: String, messages: Vec<Message> } -> Vec<admin::MoveRoute>:
+            ManagementReply::MoveRoutes(routes) => routes;
+        Capacity { queue: QueueId } -> QueueCapacity: ManagementReply::Capacity(capacity) => capacity;
+        VisibleGroups { user: Identity, vhost: String, groups: Vec<String> } -> Vec<String>:
+            ManagementReply::GroupNames(names) => names;
         Clients -> admin::ClientsReport: ManagementReply::Clients(report) => report;
         Consumers { vhost: String, name: String } -> admin::ClientsReport: ManagementReply::Clients(report) => report;
         ArchiveStatus -> Option<admin::ArchiveStatus>: ManagementReply::Archive(status) => status.map(|status| *status);

@@ -436,7 +436,7 @@ impl AdminState {
 }
 
 fn silent_leader() -> AdminError {
-    refused(AdminErrorKind::Unavailable, "the queue's leader has not answered", "ask again")
+    refused(AdminErrorKind::Unavailable, AdminError::SILENT_LEADER, "ask again")
 }
 
 pub(super) fn has_detailed_reports(metadata: Option<&MetaMachine>) -> bool {
@@ -573,5 +573,5 @@ pub(super) fn need_leader(
         }
         None => None,
     };
-    leader.ok_or_else(|| refused(AdminErrorKind::Unavailable, "the queue has no leader now", "ask again"))
+    leader.ok_or_else(|| refused(AdminErrorKind::Unavailable, AdminError::NO_LEADER, "ask again"))
 }

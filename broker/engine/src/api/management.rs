@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_access::{Identity, LoopbackUsers, ObjectKind, Operation};
 use holdfast_machines::Machine;
+use holdfast_machines::codec::Message;
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{BootId, MessageRef, QueueId, SessionId};
 use holdfast_machines::meta::{
@@ -13,6 +14,7 @@ use holdfast_machines::meta::{
     MetaMachine, NewSuperStream, NewUser, ParameterName, QueueInfo, StreamRules, TopicPermission, TopicSettings, Vhost,
     VhostDetails,
 };
+use holdfast_machines::queue::QueueCapacity;
 
 use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
 use crate::stats::{
@@ -274,6 +276,21 @@ pub enum ManagementAction {
         routing_key: String,
         headers: Arguments,
     },
+    /// Returns where each of these messages would go if it were moved now. Their bodies do not matter.
+    MoveRoutes {
+        vhost: String,
+        messages: Vec<Message>,
+    },
+    /// Asks a queue how much it takes before it would reject or drop a message.
+    Capacity {
+        queue: QueueId,
+    },
+    /// Returns those of these Kafka groups that `user` may see.
+    VisibleGroups {
+        user: Identity,
+        vhost: String,
+        groups: Vec<String>,
+    },
     /// Returns the clients of all members.
     Clients,
     /// The same, but only with the consumers of one queue, their channels and their clients. While members of an
@@ -327,6 +344,7 @@ impl ManagementAction {
         match self {
             Self::Caller { user, .. }
             | Self::May { user, .. }
+            | Self::VisibleGroups { user, .. }
             | Self::CreateSuperStream { user, .. }
             | Self::PutTopic { user, .. }
             | Self::DeleteSuperStream { user, .. }
@@ -339,6 +357,15 @@ impl ManagementAction {
             _ => None,
         }
     }
+}
+
+/// Where a moved message would go.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MoveRoute {
+    /// Its target queues that have a length limit.
+    pub limited: Vec<QueueId>,
+    /// It has only one target, which refuses it if it is full. So an attempt neither drops nor duplicates a message.
+    pub is_safe_to_try: bool,
 }
 
 /// The virtual hosts for which a request is made.
@@ -451,6 +478,9 @@ pub enum ManagementReply {
     Reach(u64),
     /// Names of queues.
     Route(Vec<String>),
+    MoveRoutes(Vec<MoveRoute>),
+    Capacity(QueueCapacity),
+    GroupNames(Vec<String>),
     Clients(ClientsReport),
     /// Each member's name, and the counts of the messages that its clients have published and received.
     Paths(Vec<(String, MessagePaths)>),

@@ -37,8 +37,9 @@ pub use stream_management_types::{StreamChange, StreamPage, StreamPageMessage};
 
 pub use management::{
     AccessReport, AclRecord, Caller, ClientsReport, DesiredTopic, ExchangeDetail, GlobalParametersReport,
-    ImportedObject, ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy, NameSelector,
-    OwnQueue, PartitionStream, PermissionRecord, QueueDetail, QueueName, TopicLayout, VhostReport, VhostTotals, Vhosts,
+    ImportedObject, ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy, MoveRoute,
+    NameSelector, OwnQueue, PartitionStream, PermissionRecord, QueueDetail, QueueName, TopicLayout, VhostReport,
+    VhostTotals, Vhosts,
 };
 
 /// A user with a hashed password (PHC string).
@@ -197,6 +198,16 @@ pub struct AdminError {
     pub error: String,
     /// A sentence that says what to do about it, or an empty text.
     pub hint: String,
+}
+
+impl AdminError {
+    pub(crate) const NO_LEADER: &str = "the queue has no leader now";
+    pub(crate) const SILENT_LEADER: &str = "the queue's leader has not answered";
+
+    /// Whether the request has changed nothing, and may succeed once its queue has elected a leader.
+    pub fn lacks_leader(&self) -> bool {
+        [Self::NO_LEADER, Self::SILENT_LEADER].contains(&self.error.as_str())
+    }
 }
 
 pub(crate) fn refused(kind: AdminErrorKind, error: impl Into<String>, hint: &str) -> AdminError {

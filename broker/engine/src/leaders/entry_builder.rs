@@ -43,6 +43,7 @@ impl CommandKinds {
             QueueCommand::Stat { .. }
             | QueueCommand::Get { .. }
             | QueueCommand::Offer { .. }
+            | QueueCommand::OfferMoved { .. }
             | QueueCommand::Forward { .. } => self.others = true,
             _ => (self.others, self.changes_queues) = (true, true),
         }

@@ -21,6 +21,7 @@ impl Member {
             | Waiter::AdminDelete { .. }
             | Waiter::StreamChange(_)
             | Waiter::Pause(_)
+            | Waiter::Capacity(_)
             | Waiter::Kafka(_)
             | Waiter::InPlace { .. }
             | Waiter::DeadLetter { .. }
@@ -102,6 +103,7 @@ impl Member {
             Waiter::Admin(request) => self.cluster.admin_requests.reply(request, Ok(AdminReply::Done), &mut self.cx),
             Waiter::AdminDelete { request, queue } => self.conditional_delete_answered(request, queue, reply),
             Waiter::Kafka(number) => self.kafka.command_ended(number, Some(reply)),
+            Waiter::Capacity(request) => self.capacity_answered(request, &reply),
             Waiter::Pause(request) => self.pause_answered(request, &reply),
             Waiter::StreamChange(request) => self.stream_change_answered(request, reply),
             _ => {}

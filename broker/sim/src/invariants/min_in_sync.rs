@@ -92,6 +92,7 @@ fn messages_in(group: u64, payload: &bytes::Bytes) -> Vec<MessageId> {
         .filter_map(|one| match one.command {
             QueueCommand::Publish { message, .. }
             | QueueCommand::Offer { message, .. }
+            | QueueCommand::OfferMoved { message, .. }
             | QueueCommand::Survivor { message, .. }
             | QueueCommand::Forward { message, .. }
             | QueueCommand::PublishOnce { message, .. } => decode_body(&message.body),

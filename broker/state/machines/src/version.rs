@@ -156,6 +156,8 @@ impl MachineVersion {
     pub const SELECTORS: MachineVersion = MachineVersion(13);
     /// Queues can be paused, and browsed by clients. They record the time of each delivery, and leaders list these.
     pub const MESSAGE_OPERATIONS: MachineVersion = MachineVersion(11);
+    /// Adds [`crate::queue::QueueCommand::OfferMoved`].
+    pub const MOVES_WITHIN_LIMITS: MachineVersion = MachineVersion(14);
     /// Members accept [`crate::in_place_restore_types::RestoreStep::Pause`].
     pub const RESTORED_PAUSES: MachineVersion = MachineVersion(12);
     /// A virtual host that is restored in place keeps its dead letters in transit

@@ -251,3 +251,24 @@ class Permissions(Routes):
         acls = [{"resource_type": kind, "name": self.name, "operation": "All"} for kind in ("topic", "group")]
         self.assertEqual(self.ask("PUT", "acls", acls=acls)[0], 201)
         self.assert_reaches_no_data(login)
+
+
+class HiddenGroups(Routes):
+    def test_no_list_has_a_group_that_the_user_may_not_see(self) -> None:
+        def seen(login: str) -> list[list[str]]:
+            lists = ("stream-consumers",), ("stream-consumers", "/"), ("streams", "/", f"{self.name}#0", "consumers")
+            rows = [self.cluster.ask("GET", "holdfast", *path, login=login)[1] for path in lists]
+            rows.append(self.ask("GET", "topics", login=login)[1]["group_details"])
+            return [sorted({it["name"].removeprefix("kafka:") for it in one if self.name in it["name"]}) for one in rows]
+
+        self.fill()
+        own, hidden = f"{self.name}-own", f"{self.name}-secret"
+        for group in own, hidden:
+            consumer = self.consumer(group_id=group)
+            consumer.committed([TopicPartition(self.name, 0)], PATIENCE)
+            consumer.commit(offsets=[TopicPartition(self.name, 0, 3)], asynchronous=False)
+        until("the lags", lambda: seen("guest:guest") == [[own, hidden]] * 4)
+        login = self.user(read="")
+        self.cluster.api("PUT", "holdfast", "acls", "/", self.name, body={"acls": [{"resource_type": "group", "name": own, "operation": "Describe"}]})
+        self.assertEqual(seen(login), [[own]] * 4)
+        self.assertEqual(seen(self.user(read="-secret$")), [[own, hidden]] * 4)

@@ -26,7 +26,7 @@ pub(crate) struct PublishTarget {
     pub(crate) group: RaftGroupId,
     /// A confirm needs this many durable copies; 0 and 1 mean a majority.
     pub(crate) copies: u8,
-    /// Whether the queue refuses publishes while it is full, or may have had the message that a link repeats.
+    /// Whether the queue refuses this message while it is full, or may have had the message that a link repeats.
     pub(crate) may_refuse: bool,
 }
 

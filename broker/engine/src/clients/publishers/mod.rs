@@ -46,7 +46,7 @@ use crate::clients::publishers::direct_reply_to::{
     DirectReplyResult, OfferedReplies, PendingReplyDeclare, check_reply_names,
 };
 use crate::clients::publishers::queues_closed_for_deletion::QueueClosures;
-use crate::clients::publishers::resolve_move_destination::target_of_move;
+use crate::clients::publishers::resolve_move_destination::{offers_moved_messages, target_of_move};
 use crate::clients::publishers::transactions::PendingCommit;
 use crate::clients::quotas::Quotas;
 use crate::clients::quotas::throttled_publish_queue::bytes_of;
@@ -224,7 +224,9 @@ impl Publishers {
         }
         targets.extend(found.drain(..).filter_map(|queue| {
             let copies = u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX);
-            let may_refuse = meta.refuses_publishes(queue) || from.is_some_and(|from| from.is_repeated);
+            let may_refuse = meta.refuses_publishes(queue)
+                || from.is_some_and(|from| from.is_repeated)
+                || offers_moved_messages(client, meta);
             Some(PublishTarget { queue, group: group_of(meta, queue)?, copies, may_refuse })
         }));
         self.found.set(found);
@@ -360,7 +362,12 @@ impl Commands {
         let command = match (from, mark) {
             (Some(from), _) => QueueCommand::Forward { queue, from: Box::new(from), is_request: may_refuse, message },
             (None, Some(mark)) => QueueCommand::PublishOnce { queue, mark, is_request: may_refuse, message },
-            (None, None) if may_refuse => QueueCommand::Offer { queue, message },
+            (None, None) if may_refuse => match connections.connected.get(&conn).zip(cluster.metadata()) {
+                Some((client, meta)) if offers_moved_messages(client, meta) => {
+                    QueueCommand::OfferMoved { queue, message }
+                }
+                _ => QueueCommand::Offer { queue, message },
+            },
             (None, None) => QueueCommand::Publish { queue, message },
         };
         if let Some(exchange) = offered_by {

@@ -1,16 +1,22 @@
 //! Looks up and checks the destination queue of a message that is being moved through the management API.
 //!
-//! This is for moves in which the message keeps its original routing key.
+//! The lookup is for moves in which the message keeps its original routing key.
 
 use holdfast_access::{Operation, Permit, Resource};
-use holdfast_machines::Publication;
-use holdfast_machines::meta::InternalQueue;
+use holdfast_machines::meta::{InternalQueue, MetaMachine};
+use holdfast_machines::{Machine, MachineVersion, Publication};
 use holdfast_session::Refusal;
 
 use crate::clients::adapters::mqtt::copies_for;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
+use crate::clients::connections::session_state::Client;
 use crate::clients::gate::{ClientGate, route};
 use crate::peer_protocol::raft_group_ids::group_of;
+
+/// Whether the client moves messages, and each target queue decides whether it has capacity for them.
+pub(super) fn offers_moved_messages(client: &Client, meta: &MetaMachine) -> bool {
+    client.endpoint.caller.moving().is_some() && meta.version() >= MachineVersion::MOVES_WITHIN_LIMITS
+}
 
 /// Checks a message with this routing key for the queue of [`crate::Move::into`]. `None` if it is unroutable.
 pub(super) fn target_of_move(name: &str, key: &[u8], gate: ClientGate<'_>) -> Result<Option<PublishTarget>, Refusal> {
@@ -45,7 +51,9 @@ pub(super) fn target_of_move(name: &str, key: &[u8], gate: ClientGate<'_>) -> Re
         _ => named,
     };
     Ok(queue.and_then(|queue| {
-        let may_refuse = kind == Some(InternalQueue::Retained) || meta.refuses_publishes(queue);
+        let may_refuse = kind == Some(InternalQueue::Retained)
+            || meta.refuses_publishes(queue)
+            || offers_moved_messages(gate.client, meta);
         Some(PublishTarget { queue, group: group_of(meta, queue)?, copies: copies_for(queue, meta), may_refuse })
     }))
 }

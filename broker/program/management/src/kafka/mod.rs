@@ -5,6 +5,7 @@
 //! | `session` | a Kafka connection inside this process, with the caller's permissions |
 //! | `positions` | offsets and times in requests |
 //! | `topic_stats`, `topics` | the stats of a topic's partitions together; the routes that list and delete topics |
+//! | `hidden_groups` | the groups in those stats that the caller may not see |
 //! | `topic_settings` | reading and changing a topic's settings |
 //! | `record_json`, `produce` | records as JSON; producing one |
 //! | `search`, `record_scan` | where a search begins; reading partitions within a bound |
@@ -13,6 +14,7 @@
 
 mod group_requests;
 mod groups;
+pub(crate) mod hidden_groups;
 mod offset_reset;
 mod positions;
 mod produce;

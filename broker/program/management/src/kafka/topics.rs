@@ -11,6 +11,7 @@ use holdfast_kafka::supported_apis::{Request, Response};
 use holdfast_server::threads::runtimes::long_work;
 use serde_json::json;
 
+use super::hidden_groups::HiddenGroups;
 use super::session::{CHANGE_TIMEOUT_MS, KafkaSession, Subject};
 use super::topic_stats::TopicStats;
 use crate::request_guards::authentication::Caller;
@@ -121,9 +122,11 @@ pub(super) async fn describe(
         })
     };
     json["partition_details"] = topic.partitions.iter().enumerate().map(partition).collect();
+    let hidden = HiddenGroups::among(&Vec::from_iter(topic.streams()), &management, &caller).await?;
     json["group_details"] = topic
         .group_lags()
         .iter()
+        .filter(|(name, _)| !hidden.has_group(&vhost, name))
         .map(|(name, lag)| json!({ "name": name, "lag": lag.records, "lag_ms": lag.ms, "active": lag.has_members }))
         .collect();
     let is_plain_stream = topic.streams().all(|stream| stream.info.name == name);

@@ -4,7 +4,8 @@
 //! or exchange, or from a dead-letter queue back to their original queue.
 //!
 //! A moved message is removed from its queue only after its copy is stored, so no message is lost. If this process ends
-//! between the two steps, the message is in both queues.
+//! between the two steps, the message is in both queues. A move stops at a target queue's length limit, whatever that
+//! queue does with the messages of publishers.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,8 +15,10 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, Properties, ShortStr};
-use holdfast_engine::admin::WaitingMessage;
 use holdfast_engine::admin::request_reply_pairs::manage;
+use holdfast_engine::admin::{MoveRoute, WaitingMessage};
+use holdfast_machines::codec::Message;
+use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::{QueueInfo, QueueOperation, TOPICS_EXCHANGE};
 use holdfast_machines::queue::Grouping;
 use serde::Deserialize;
@@ -27,6 +30,7 @@ use crate::messages::move_in_batches::{Destination, PublishOutcome, UnackedMessa
 use crate::messages::moved_message_routing::{self, Mover};
 use crate::messages::publish_get_purge::{payload_of, properties_json};
 use crate::messages::select_by_id::{SelectedMessages, id_of, without_count};
+use crate::messages::target_capacity::{Demand, NextPart, TargetCapacity};
 use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::pagination::QueryParams;
@@ -248,6 +252,8 @@ struct Progress {
     order: MessageGroupOrder,
     /// A queue did not take a message, so the move ends.
     is_refused: bool,
+    /// That queue, if it is known.
+    full_queue: Option<QueueId>,
     /// Whether nothing is left to do. If not, the time has run out.
     is_done: bool,
 }
@@ -387,7 +393,22 @@ impl Queue<'_> {
         session.send(Method::BasicNack { delivery_tag: 0, multiple: true, requeue: true }).await?;
         session.close().await?;
         mover.close().await?;
-        if progress.is_refused { Err(Refusal::full()) } else { Ok(progress) }
+        if progress.is_refused { Err(self.stopped_move(&progress).await) } else { Ok(progress) }
+    }
+
+    async fn stopped_move(&self, progress: &Progress) -> Refusal {
+        let queues = Vec::from_iter(progress.full_queue);
+        let full = self.management.ask(manage::SomeQueues { queues, counted: false }).await.unwrap_or_default();
+        let cause = match full.first() {
+            Some(queue) => format!("queue '{}' is at its length limit", queue.info.name),
+            None => "a target queue is full, has too few replicas, or is being deleted".to_owned(),
+        };
+        let moved = if progress.gone == 1 { "1 message".to_owned() } else { format!("{} messages", progress.gone) };
+        Refusal::bad(format!(
+            "{} The move has stopped after {moved}, since {cause}. The rest is still in '{}'.",
+            Refusal::full().reason(),
+            self.name
+        ))
     }
 
     /// Returns how many messages there are up to the last chosen one that was not found yet, so that none behind it is
@@ -431,6 +452,18 @@ struct Transfer {
     into: Option<String>,
     address: Destination,
     content: Content,
+    route: MoveRoute,
+}
+
+impl Transfer {
+    /// What decides its route.
+    fn without_body(&self) -> Message {
+        let (exchange, routing_key) = match &self.into {
+            Some(queue) => (Bytes::new(), queue.clone().into()),
+            None => (self.address.exchange.clone().into(), self.address.routing_key.clone().into_bytes()),
+        };
+        Message { exchange, routing_key, properties: self.content.properties.clone().into_bytes(), body: Bytes::new() }
+    }
 }
 
 /// Consecutive messages that take the same session. Each run is stored before the next, which keeps their order.
@@ -440,6 +473,7 @@ struct Run {
     into: Option<String>,
     originals: Vec<Original>,
     messages: Vec<(Destination, Content)>,
+    demands: Vec<Demand>,
 }
 
 impl AmqpSession {
@@ -492,10 +526,15 @@ impl AmqpSession {
             for target in &targets {
                 groups.extend(progress.order.group_in(target, &address, &content, mover).await?);
             }
-            transfers.push(Transfer { original: Original { delivery_tag, groups }, into, address, content });
+            let original = Original { delivery_tag, groups };
+            transfers.push(Transfer { original, into, address, content, route: MoveRoute::default() });
         }
+        let messages = transfers.iter().map(Transfer::without_body).collect();
+        let routes = mover.management.ask(manage::MoveRoutes { vhost: mover.vhost.to_owned(), messages }).await?;
+        transfers.iter_mut().zip(routes).for_each(|(transfer, route)| transfer.route = route);
+        let mut capacity = TargetCapacity::default();
         for round in rounds(transfers, |transfer| &transfer.original.groups) {
-            self.move_round(round, mover, progress).await?;
+            self.move_round(round, &mut capacity, mover, progress).await?;
         }
         Ok(())
     }
@@ -504,11 +543,12 @@ impl AmqpSession {
     async fn move_round(
         &mut self,
         round: Vec<Transfer>,
+        capacity: &mut TargetCapacity,
         mover: &mut Mover<'_>,
         progress: &mut Progress,
     ) -> Result<(), Refusal> {
         let mut runs: Vec<Run> = Vec::new();
-        for Transfer { original, into, address, content } in round {
+        for Transfer { original, into, address, content, route } in round {
             if progress.order.is_blocked(&original.groups) {
                 progress.order.block(original.groups);
                 progress.unroutable += 1;
@@ -516,16 +556,41 @@ impl AmqpSession {
             }
             let mut run = runs.pop_if(|run| run.into == into).unwrap_or(Run { into, ..Run::default() });
             run.originals.push(original);
+            run.demands.push(Demand { route, body_bytes: content.body.len() as u64 });
             run.messages.push((address, Content { properties: without_count(&content.properties), ..content }));
             runs.push(run);
         }
-        for Run { into, originals, messages } in runs {
-            let fates = match into {
-                _ if progress.is_refused => break,
-                Some(queue) => mover.store(&queue, &messages).await?,
-                None => self.store_all(&messages).await?,
+        for run in runs {
+            self.move_run(run, capacity, mover, progress).await?;
+        }
+        Ok(())
+    }
+
+    /// Moves a run in parts that fit into their target queues.
+    async fn move_run(
+        &mut self,
+        mut run: Run,
+        capacity: &mut TargetCapacity,
+        mover: &mut Mover<'_>,
+        progress: &mut Progress,
+    ) -> Result<(), Refusal> {
+        while !run.messages.is_empty() && !progress.is_refused {
+            let (count, full_queue) = match capacity.next_part(&run.demands, mover.management).await? {
+                NextPart::Send(count) => (count, None),
+                NextPart::Try(queue) => (1, Some(queue)),
+                NextPart::Stop(queue) => {
+                    (progress.is_refused, progress.full_queue) = (true, Some(queue));
+                    break;
+                }
             };
-            self.remove_stored(originals, &fates, progress).await?;
+            progress.full_queue = full_queue;
+            run.demands.drain(..count);
+            let part: Vec<_> = run.messages.drain(..count).collect();
+            let fates = match &run.into {
+                Some(queue) => mover.store(queue, &part).await?,
+                None => self.store_all(&part).await?,
+            };
+            self.remove_stored(run.originals.drain(..count).collect(), &fates, progress).await?;
         }
         Ok(())
     }

@@ -10,3 +10,4 @@ mod moved_message_routing;
 pub(crate) mod pause_and_inspect_deliveries;
 pub(crate) mod publish_get_purge;
 mod select_by_id;
+mod target_capacity;

@@ -4,7 +4,7 @@
 //! the request.
 
 use holdfast_access::LoginRefusal;
-use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction};
+use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction};
 use holdfast_machines::time::Instant;
 
 use crate::Management;
@@ -12,16 +12,19 @@ use crate::responses::errors::Refusal;
 
 impl Management {
     pub(crate) async fn ask_until_decided(&self, mut action: AdminAction) -> Result<AdminReply, Refusal> {
-        let AdminAction::Manage(managing) = &mut action else { return self.ask_once(action).await };
+        let AdminAction::Manage(managing) = &mut action else { return self.ask_with_leader(action).await };
         // These report a denial in their reply, and all others fail.
-        let is_query = matches!(managing, ManagementAction::Caller { .. } | ManagementAction::May { .. });
+        let is_query = matches!(
+            managing,
+            ManagementAction::Caller { .. } | ManagementAction::May { .. } | ManagementAction::VisibleGroups { .. }
+        );
         let delegation = managing.checked_user().and_then(|user| {
             user.detach();
             user.delegation().cloned()
         });
-        let Some(delegation) = delegation else { return self.ask_once(action).await };
+        let Some(delegation) = delegation else { return self.ask_with_leader(action).await };
         loop {
-            let reply = self.ask_once(action.clone()).await;
+            let reply = self.ask_with_leader(action.clone()).await;
             let Some(request) = delegation.take_authorization_request().filter(|_| is_query || reply.is_err()) else {
                 return reply;
             };
@@ -31,13 +34,6 @@ impl Management {
             }
             // No decision expires within one request.
             decisions.record(Instant::default());
-        }
-    }
-
-    async fn ask_once(&self, action: AdminAction) -> Result<AdminReply, Refusal> {
-        match self.inbox.admin(AdminRequest { token: None, action }).await {
-            Ok(answer) => answer.map_err(Refusal::from),
-            Err(_) => Err(Refusal::unavailable("this member is stopping")),
         }
     }
 }

@@ -7,3 +7,4 @@ mod body_limits;
 pub(crate) mod csrf;
 mod external_authorization;
 pub(crate) mod json_memory_estimate;
+mod wait_for_leader;

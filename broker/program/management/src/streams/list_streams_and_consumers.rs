@@ -8,6 +8,7 @@ use axum::routing::get;
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{NamedConsumer, QueueDetail, Vhosts};
 
+use crate::kafka::hidden_groups::HiddenGroups;
 use crate::request_guards::authentication::Caller;
 use crate::responses::errors::Refusal;
 use crate::responses::field_selection::Fields;
@@ -95,12 +96,21 @@ impl Management {
         long_list(query, streams, |stream, out| write_queue(stream, &live, names, true, out)).await
     }
 
-    async fn list_named_consumers(&self, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
+    /// The named consumers of these streams, without the Kafka groups that the caller may not see.
+    async fn visible_rows(&self, caller: &Caller, streams: &[&QueueDetail]) -> Result<Vec<Row>, Refusal> {
+        let hidden = HiddenGroups::among(streams, self, caller).await?;
+        let rows = streams.iter().copied().flat_map(rows_of);
+        Ok(rows.filter(|row| !hidden.has_consumer(&row.vhost, &row.consumer.name)).collect())
+    }
+
+    async fn list_named_consumers(&self, caller: &Caller, vhosts: Vhosts, query: &QueryParams) -> ApiResult {
         let min_lag_ms = query.get("min_lag_ms").map_or(Ok(0), |text| text.parse());
         let min_lag_ms: u64 = min_lag_ms.map_err(|_| Refusal::bad("`min_lag_ms` must be a number"))?;
         let rows = async {
             let streams = self.ask(manage::Streams { vhosts }).await?;
-            Ok(streams.iter().flat_map(rows_of).filter(|row| row.lag_ms >= min_lag_ms).collect())
+            let mut rows = self.visible_rows(caller, &Vec::from_iter(&streams)).await?;
+            rows.retain(|row| row.lag_ms >= min_lag_ms);
+            Ok(rows)
         };
         long_list(query, rows, write_row).await
     }
@@ -130,7 +140,7 @@ async fn streams_in(
 }
 
 async fn consumers(State(management): Shared, caller: Caller, query: QueryParams) -> ApiResult {
-    management.list_named_consumers(caller.visible(), &query).await
+    management.list_named_consumers(&caller, caller.visible(), &query).await
 }
 
 async fn consumers_in(
@@ -139,7 +149,7 @@ async fn consumers_in(
     Path(vhost): Path<String>,
     query: QueryParams,
 ) -> ApiResult {
-    management.list_named_consumers(caller.sees(&vhost)?, &query).await
+    management.list_named_consumers(&caller, caller.sees(&vhost)?, &query).await
 }
 
 async fn consumers_of(
@@ -153,7 +163,7 @@ async fn consumers_of(
         let stream = found.first().filter(|it| it.info.is_stream()).ok_or_else(Refusal::missing)?;
         // An empty list would say that there are no stored offsets.
         match stream.usage {
-            Some(_) => Ok(rows_of(stream).collect()),
+            Some(_) => management.visible_rows(&caller, &[stream]).await,
             None => Err(Refusal::unavailable("the stream's leader has not answered: ask again")),
         }
     };

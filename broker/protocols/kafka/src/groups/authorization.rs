@@ -102,6 +102,11 @@ impl View<'_> {
         self.may(Operation::Consume, id) || self.gate.has_acl(AclOperation::Describe, Group, id)
     }
 
+    /// Whether the client's lists of groups have this one.
+    pub fn lists_group(&self, id: &str) -> bool {
+        self.gate.has_cluster_acl(AclOperation::Describe) || self.sees_group(id)
+    }
+
     /// As in Kafka, an ACL on a group does not reveal the topics of its members.
     fn hides_topics_of(&self, group: &ConsumerDescription) -> bool {
         let mut topics = group.members.iter().flat_map(|it| it.assignment.topics.iter().chain(&it.target.topics));
@@ -241,8 +246,7 @@ impl Access {
     /// Removes the groups and topics that the client did not name and may not read.
     pub fn filter(&self, response: &mut Response, view: &View<'_>) {
         match response {
-            Response::ListGroups(_) if view.gate.has_cluster_acl(AclOperation::Describe) => {}
-            Response::ListGroups(it) => it.groups.retain(|it| view.sees_group(&it.group)),
+            Response::ListGroups(it) => it.groups.retain(|it| view.lists_group(&it.group)),
             Response::ConsumerGroupDescribe(it) => {
                 for hidden in it.groups.iter_mut().filter(|it| view.hides_topics_of(it)) {
                     let (code, group) = (Code::TOPIC_AUTHORIZATION_FAILED, hidden.group.clone());

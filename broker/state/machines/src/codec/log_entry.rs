@@ -135,6 +135,7 @@ impl Batch<QueueCommand> {
         let size = |command: &QueueCommand| match command {
             QueueCommand::Publish { message, .. }
             | QueueCommand::Offer { message, .. }
+            | QueueCommand::OfferMoved { message, .. }
             | QueueCommand::Survivor { message, .. }
             | QueueCommand::Produce { message, .. } => 32 + of(message),
             QueueCommand::ProduceAs { sender, message, .. } => 36 + sender.user.len() + of(message),
@@ -358,6 +359,7 @@ pub fn message_at(payload: &Bytes, sub: u32) -> Result<Message, DecodeError> {
     match decode_sized(&mut input)? {
         QueueCommand::Publish { message, .. }
         | QueueCommand::Offer { message, .. }
+        | QueueCommand::OfferMoved { message, .. }
         | QueueCommand::Forward { message, .. }
         | QueueCommand::PublishOnce { message, .. }
         | QueueCommand::Restore { message, .. }

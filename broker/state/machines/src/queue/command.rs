@@ -249,6 +249,9 @@ pub enum QueueCommand {
     /// Request. Stores a message at the tail, unless the queue is full and refuses messages in this case
     /// ([`super::Overflow::Reject`]). The reply says whether the message was stored.
     Offer { queue: QueueId, message: Message },
+    /// Request. As `Offer`, for a message that is moved from another queue. Whatever its overflow behaviour, a full queue
+    /// replies `Full`, and neither drops nor dead-letters anything. Needs [`MachineVersion::MOVES_WITHIN_LIMITS`].
+    OfferMoved { queue: QueueId, message: Message },
     /// Announces a transaction: the next `messages` offers to the queue, in the same batch. `bytes` is the size of
     /// their bodies. If the queue has no capacity for all of them, it refuses each, so that it stores all or none.
     CheckCapacity { queue: QueueId, messages: u64, bytes: u64 },
@@ -378,6 +381,7 @@ codec_enum!(QueueCommand, "queue command" {
     122 => GetToMove { queue, consumer },
     123 => SubscribeToMove { queue, consumer, tag, prefetch, credit_to },
     124 => Browse { wanted },
+    125 => OfferMoved { queue, message },
     10 => Purge { queue },
     11 => Stat { queue },
     12 => Recover { channel },
@@ -476,6 +480,7 @@ impl QueueCommand {
             | QueueCommand::StartTimers { queue }
             | QueueCommand::Configure { queue, .. }
             | QueueCommand::Offer { queue, .. }
+            | QueueCommand::OfferMoved { queue, .. }
             | QueueCommand::Forward { queue, .. }
             | QueueCommand::CheckCapacity { queue, .. }
             | QueueCommand::OfferDeadLetter { queue, .. }

@@ -317,6 +317,10 @@ impl QueueMachine {
         match command {
             QueueCommand::Publish { queue, message } => self.publish(at, queue, &message, effects),
             QueueCommand::Offer { queue, message } => return Some(self.offer(at, queue, &message, effects)),
+            QueueCommand::OfferMoved { queue, message } => {
+                self.version = self.version.max(MachineVersion::MOVES_WITHIN_LIMITS);
+                return Some(self.offer_moved(at, queue, &message, effects));
+            }
             QueueCommand::Forward { queue, from, is_request, message } => {
                 let reply = self.forward(at, queue, &from, is_request, &message, effects);
                 return is_request.then_some(reply);

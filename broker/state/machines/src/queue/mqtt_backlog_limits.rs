@@ -4,9 +4,9 @@
 //! what a clean session drops. A persistent session may have an [`OfflineLimit`].
 
 use super::dead_letter_store::{DeathReason, RemovedMessages};
-use super::machine::QueueMachine;
+use super::machine::{QueueMachine, size_of};
 use super::state::Queue;
-use crate::codec::codec_struct;
+use crate::codec::{Message, codec_struct};
 use crate::ids::{MessageRef, QueueId};
 use crate::meta::queue_names;
 
@@ -26,9 +26,15 @@ codec_struct! {
     OfflineLimit { messages, bytes }
 }
 
+impl OfflineLimit {
+    fn is_exceeded_by(self, messages: usize, bytes: u64) -> bool {
+        self.messages.is_some_and(|max| messages as u64 > max) || self.bytes.is_some_and(|max| bytes > max)
+    }
+}
+
 impl Queue {
-    fn exceeds(&self, OfflineLimit { messages, bytes }: OfflineLimit) -> bool {
-        messages.is_some_and(|max| self.ready.len() as u64 > max) || bytes.is_some_and(|max| self.backlog_bytes() > max)
+    fn exceeds(&self, limit: OfflineLimit) -> bool {
+        limit.is_exceeded_by(self.ready.len(), self.backlog_bytes())
     }
 
     pub(super) fn has_mqtt_backlog(&self) -> bool {
@@ -50,6 +56,14 @@ impl QueueMachine {
     pub fn mqtt_backlog(&self, id: QueueId) -> impl Iterator<Item = (MessageRef, u64)> {
         let waiting = self.queues.get(&id).into_iter().flat_map(|queue| queue.ready.in_order(0));
         waiting.map(|held| (held.at, u64::from(held.size) + MESSAGE_BYTES))
+    }
+
+    pub(super) fn would_exceed_offline_limit(&self, id: QueueId, message: &Message) -> bool {
+        let offline = self.queues.get(&id).filter(|queue| queue.active == 0);
+        offline.zip(self.mqtt.offline_limits.get(&id)).is_some_and(|(queue, limit)| {
+            let bytes = queue.backlog_bytes() + u64::from(size_of(message)) + MESSAGE_BYTES;
+            limit.is_exceeded_by(queue.ready.len() + 1, bytes)
+        })
     }
 
     /// After a gap in the log, nothing is dropped, as in [`QueueMachine::drop_excess`].

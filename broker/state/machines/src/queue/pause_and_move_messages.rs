@@ -6,12 +6,13 @@
 
 use super::command::QueueCommand;
 use super::effect::{QueueEffect, QueueReply};
+use super::limit_and_delivery_settings::Overflow;
 use super::machine::QueueMachine;
 use super::message_groups::Taker;
 use super::monitoring_stats::Usage;
 use super::state::Queue;
-use crate::codec::{Codec, DecodeError, Reader, Writer};
-use crate::ids::{ConsumerId, QueueId};
+use crate::codec::{Codec, DecodeError, Message, Reader, Writer};
+use crate::ids::{ConsumerId, MessageRef, QueueId};
 
 impl Queue {
     /// False for an ordinary queue, which delivers whatever is next.
@@ -21,6 +22,12 @@ impl Queue {
 
     pub(super) fn taker(&self, id: &ConsumerId) -> Taker {
         if self.movers.contains(id) { Taker::Mover } else { Taker::Consumer(*id) }
+    }
+
+    /// Whether a new message is sure to be delivered without waiting, so that no length limit applies to it.
+    fn delivers_next_at_once(&mut self) -> bool {
+        let has_rotation = !self.has_special_dispatch() && !self.has_rules_in_effect() && !self.limits.single_active;
+        has_rotation && self.ready.is_empty() && self.next_with_capacity().is_some()
     }
 
     pub(super) fn dispatch_to_movers(&mut self, now_ms: u64, effects: &mut Vec<QueueEffect>) {
@@ -60,6 +67,39 @@ impl QueueMachine {
             QueueCommand::Browse { .. } => QueueReply::NoSuchQueue,
             _ => return None,
         })
+    }
+
+    /// Stores a moved message, unless that would cost this message or another one. A deleted queue refuses it too, so
+    /// that it stays in its source.
+    pub(super) fn offer_moved(
+        &mut self,
+        at: MessageRef,
+        id: QueueId,
+        message: &Message,
+        effects: &mut Vec<QueueEffect>,
+    ) -> QueueReply {
+        // After a gap in the log, the queue may only seem full.
+        if !self.queues.contains_key(&id) || (!self.has_gap && self.would_drop_for(id, message, effects)) {
+            return QueueReply::Full;
+        }
+        self.store_if_fits(at, id, message, effects).unwrap_or(QueueReply::Full)
+    }
+
+    /// Whether the queue would drop messages to take this one, even after it has delivered what its consumers can take.
+    fn would_drop_for(&mut self, id: QueueId, message: &Message, effects: &mut Vec<QueueEffect>) -> bool {
+        let fits = |machine: &Self| machine.capacity_below_limits(id).fits(message.body.len() as u64);
+        if self.would_exceed_offline_limit(id, message) {
+            return true;
+        }
+        if fits(self) {
+            return false;
+        }
+        let now_ms = self.time_ms;
+        let Some(queue) = self.touch(id).filter(|queue| queue.limits.overflow == Overflow::DropHead) else {
+            return false;
+        };
+        queue.dispatch(now_ms, effects);
+        !queue.delivers_next_at_once() && !fits(self)
     }
 
     fn set_paused(&mut self, queue: QueueId, is_paused: bool) -> QueueReply {

@@ -211,6 +211,46 @@ fn a_full_queue_refuses_publishes_with_overflow_reject() {
     }
 }
 
+fn moved(body: &str) -> QueueCommand {
+    QueueCommand::OfferMoved { queue: QUEUE, message: message(body, None, 0) }
+}
+
+#[test]
+fn a_full_queue_refuses_moved_messages_and_drops_nothing() {
+    use QueueReply::{Full, Taken};
+    for overflow in [Overflow::DropHead, Overflow::Reject, Overflow::RejectAndDeadLetter] {
+        for (max_length, max_bytes) in [(Some(2), None), (None, Some(5))] {
+            let limits = QueueLimits { max_length, max_bytes, overflow, ..QueueLimits::default() };
+            let mut group = queue_with(limits);
+            let effects = at(&mut group, 2_000, vec![moved("aa"), send("bb", None, 0), moved("cc")]);
+            assert_eq!(
+                (replies(&effects), ready(&group), deaths(&group)),
+                (vec![Taken, Full], 2, vec![]),
+                "{limits:?}"
+            );
+            let effects = at(&mut group, 2_000, vec![subscribe(consumer(1), 1), moved("cc"), moved("dd")]);
+            assert_eq!(replies(&effects)[1..], [Taken, Full], "a consumer makes room: {limits:?}");
+            assert_eq!((ready(&group), deaths(&group)), (2, vec![]), "{limits:?}");
+        }
+    }
+}
+
+#[test]
+fn a_queue_without_capacity_takes_a_moved_message_only_for_an_idle_consumer() {
+    use QueueReply::{Full, Subscribed, Taken};
+    let mut group = queue_with(QueueLimits { max_length: Some(0), ..QueueLimits::default() });
+    let effects = at(&mut group, 2_000, vec![moved("a"), subscribe(consumer(1), 1), moved("b"), moved("c")]);
+    assert_eq!(replies(&effects), [Full, Subscribed, Taken, Full]);
+    assert_eq!((indexes(&effects).len(), ready(&group), deaths(&group)), (1, 0, vec![]));
+}
+
+#[test]
+fn a_deleted_queue_refuses_moved_messages() {
+    let mut group = queue_with(QueueLimits::default());
+    let delete = QueueCommand::DeleteQueue { queue: QUEUE, if_unused: false, if_empty: false };
+    assert_eq!(replies(&at(&mut group, 2_000, vec![delete, moved("a")])).last(), Some(&QueueReply::Full));
+}
+
 #[test]
 fn higher_priorities_are_delivered_first_and_dropped_last() {
     let mut group = queue_with(QueueLimits { max_priority: 5, max_length: Some(3), ..QueueLimits::default() });

@@ -111,4 +111,6 @@ fn an_offline_limit_is_in_snapshots_and_spares_a_slow_client() {
     assert_eq!(group.machine.records(), 9);
     group.lead(QueueCommand::SessionClosed { session: holder });
     assert_eq!(group.machine.records(), 2);
+    let moved = QueueCommand::OfferMoved { queue: QUEUE, message: Message::default() };
+    assert_eq!(replies(&group.send(HOME, vec![moved])), [QueueReply::Full], "a move drops nothing");
 }

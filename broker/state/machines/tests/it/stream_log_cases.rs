@@ -73,10 +73,11 @@ fn every_command_that_brings_a_message_adds_it_once() {
         forward(true),
         QueueCommand::CheckCapacity { queue, messages: 1, bytes: 7 },
         QueueCommand::Offer { queue, message: message("offered") },
+        QueueCommand::OfferMoved { queue, message: message("moved") },
     ];
     let mut log = StreamLog::new(UNLIMITED);
-    assert_eq!(replies(&log.send(commands)), vec![QueueReply::Taken; 5]);
-    assert_eq!(log.listing(), "0:dead 1:offered dead 2:forwarded 3:offered");
+    assert_eq!(replies(&log.send(commands)), vec![QueueReply::Taken; 6]);
+    assert_eq!(log.listing(), "0:dead 1:offered dead 2:forwarded 3:offered 4:moved");
 }
 
 #[test]

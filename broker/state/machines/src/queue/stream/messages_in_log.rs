@@ -89,6 +89,7 @@ pub(super) fn carries_messages(command: &QueueCommand) -> bool {
         command,
         QueueCommand::Publish { .. }
             | QueueCommand::Offer { .. }
+            | QueueCommand::OfferMoved { .. }
             | QueueCommand::Forward { .. }
             | QueueCommand::PublishOnce { .. }
             | QueueCommand::AppendLost { .. }
@@ -108,6 +109,7 @@ fn into_message(command: QueueCommand) -> Option<Message> {
     match command {
         QueueCommand::Publish { message, .. }
         | QueueCommand::Offer { message, .. }
+        | QueueCommand::OfferMoved { message, .. }
         | QueueCommand::Produce { message, .. }
         | QueueCommand::ProduceAs { message, .. }
         | QueueCommand::ProduceIn { message, .. }
