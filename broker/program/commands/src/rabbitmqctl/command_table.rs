@@ -246,9 +246,6 @@ impl Command {
         if self.kind != Kind::List && [Formatter::Csv, Formatter::PrettyTable].contains(&args.formatter) {
             return Some(format!("{name} prints no list, so --formatter can only be json"));
         }
-        if args.escape_formulas && args.formatter != Formatter::Csv {
-            return Some("--escape-formulas needs --formatter csv".to_owned());
-        }
         let count = args.arguments.len();
         (!self.takes_arguments(count)).then(|| format!("{name} does not take {count} arguments"))
     }

@@ -44,7 +44,7 @@ pub struct CtlArgs {
     /// Print a list without its header.
     #[arg(long)]
     pub(super) no_table_headers: bool,
-    /// Put ' before each text that a spreadsheet would run as a formula, such as the name `=1+1`.
+    /// Put ' before each text that a spreadsheet would run as a formula, such as the name `=1+1`. JSON stays as it is.
     #[arg(long)]
     pub(super) escape_formulas: bool,
     /// Priority of a policy.

@@ -37,15 +37,15 @@ fn without_formulas(text: &str) -> String {
 
 pub fn table(args: &CtlArgs, title: &str, columns: &[String], rows: &[BTreeMap<String, Json>]) -> String {
     let has_header = !args.silent && !args.no_table_headers && !rows.is_empty();
+    let shown = |value: &Json| if args.escape_formulas { without_formulas(&cell(value)) } else { cell(value) };
     let cells =
-        |row: &BTreeMap<String, Json>| columns.iter().map(|it| cell(row.get(it).unwrap_or(&Json::Null))).collect();
+        |row: &BTreeMap<String, Json>| columns.iter().map(|it| shown(row.get(it).unwrap_or(&Json::Null))).collect();
     let lines = has_header.then(|| columns.to_vec()).into_iter().chain(rows.iter().map(cells));
     let title = if args.is_quiet() { String::new() } else { format!("{title} ...\n") };
     match args.formatter {
         Formatter::Json => format!("{}\n", json!(rows)),
         Formatter::Csv => {
-            let value = |it: &String| if args.escape_formulas { quoted(&without_formulas(it)) } else { quoted(it) };
-            lines.map(|line| line.iter().map(value).collect::<Vec<_>>().join(",") + "\n").collect()
+            lines.map(|line| line.iter().map(|it| quoted(it)).collect::<Vec<_>>().join(",") + "\n").collect()
         }
         Formatter::Table => title + &lines.map(|line| line.join("\t") + "\n").collect::<String>(),
         Formatter::PrettyTable => title + &framed(&lines.collect::<Vec<_>>()),
