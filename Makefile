@@ -149,7 +149,7 @@ endef
 
 # A suite is a folder of tests/ or tests/clients/cases/, or one of these.
 SUITE_dialects := $(addprefix tests/clients/cases/,stomp mqtt mixed)
-SUITE_openwire := tests/clients/cases/openwire tests/lifecycle/test_openwire_ledger.py
+SUITE_openwire := tests/clients/cases/openwire tests/lifecycle/test_openwire_ledger.py tests/lifecycle/test_openwire_switchover.py
 SUITE_arm64 := tests/lifecycle/test_arm64.py
 SUITE_lifecycle := tests/lifecycle/test_lifecycle.py
 SUITE_tutorials := tests/manual/test_tutorials.py

@@ -583,7 +583,7 @@ fn route(
         by_broker: true,
     };
     let mut found = Vec::new();
-    let routed = meta.router().route(&publication, &mut found);
+    let routed = meta.route(&publication, &mut found);
     routed.map_err(|error| missing(error.refusal(vhost, exchange).text))?;
     Ok(found.into_iter().filter_map(|queue| meta.queue(queue)).map(|info| info.name.clone()).collect())
 }

@@ -21,6 +21,7 @@ pub(crate) struct ServingState {
     /// Whether this process has stopped waiting for the store.
     has_asked: bool,
     asks_since: Option<Instant>,
+    without_lease_since: Option<Instant>,
     /// See [`crate::peer_protocol::archive_status::BroadcastAck::drained`].
     pub(crate) drained: u64,
 }
@@ -43,7 +44,9 @@ impl ServingState {
     }
 
     pub(crate) fn tick(&mut self, metadata: Option<&MetaMachine>, freshness: &Freshness, cx: &mut Cx) {
-        if self.has_asked || !freshness.lease_fresh(cx) {
+        let has_lease = freshness.lease_fresh(cx);
+        self.without_lease_since = (!has_lease).then(|| self.without_lease_since.unwrap_or(cx.now));
+        if self.has_asked || !has_lease {
             return;
         }
         if !self.is_asking_store(metadata, cx) {
@@ -96,6 +99,14 @@ pub(crate) fn archive_record(metadata: Option<&MetaMachine>) -> Option<&ArchiveR
 /// The number of the present closing, while the cluster serves no clients.
 pub(crate) fn closing(metadata: Option<&MetaMachine>) -> Option<u64> {
     archive_record(metadata).filter(|record| record.closed_by().is_some()).map(|record| record.closings)
+}
+
+/// Why a new client need not try to log in: the cluster is closed, or logins have waited for a lease in vain, as on the
+/// members of a standby.
+pub(crate) fn why_logins_fail(cluster: &Cluster, cx: &Cx) -> Option<String> {
+    let is_overdue = cluster.service.without_lease_since.is_some_and(|at| cx.now.since(at) > cx.config.login_timeout);
+    let lacks_quorum = is_overdue && !cluster.lease_fresh(cx);
+    why_closed(cluster.metadata()).or_else(|| lacks_quorum.then(|| "this member has no quorum: try another".into()))
 }
 
 /// What clients are told while the cluster does not serve them.

@@ -599,7 +599,7 @@ fn routes_of(
         by_broker: true,
     };
     let mut found = Vec::new();
-    match meta.router().route(&publication, &mut found) {
+    match meta.route(&publication, &mut found) {
         Ok(()) => found,
         Err(_) => Vec::new(),
     }

@@ -3,6 +3,7 @@
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::logins::mqtt_identity_rules::LoginOrigin;
+use crate::cluster::stop_serving_on_takeover::why_logins_fail;
 use crate::io::ConnId;
 use crate::io::in_process_clients::{InProcessClient, Purpose};
 use crate::io::kafka_background_jobs::{JobOutcome, KafkaJobResult};
@@ -18,6 +19,10 @@ pub(super) fn connected(member: &mut Member, conn: ConnId, client: ListenerClien
         Protocol::OpenWire => {
             member.clients.mqtt.memory.expect_jms_producers();
             speaks(member, conn, AdapterKind::OpenWire, client);
+            // Only a refusal before the handshake makes `failover:` try its next address at once.
+            if let Some(why) = why_logins_fail(&member.cluster, &member.cx) {
+                member.clients.connections.close_client(conn, &why, &member.cx);
+            }
         }
         Protocol::Mqtt | Protocol::WebMqtt => {
             let limits = holdfast_mqtt::Limits {

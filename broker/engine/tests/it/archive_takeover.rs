@@ -49,6 +49,7 @@ fn assert_refused(cluster: &mut Cluster, says: &str) {
     for at in (0..3).filter(|at| cluster.is_alive(*at)).collect::<Vec<_>>() {
         let text = text_of_close(cluster.connect(at).try_log_in(cluster, "guest", "guest", "/"));
         assert!(text.contains(says), "{text}");
+        crate::openwire::assert_refused_before_handshake(cluster, at);
         let changes = [
             AdminAction::Manage(ManagementAction::PutVhost { name: "new".into() }),
             AdminAction::Manage(ManagementAction::Purge { vhost: "/".into(), name: "q".into() }),

@@ -58,6 +58,7 @@ mod mqtt_many_subscriptions;
 mod mqtt_qos2;
 mod mqtt_takeovers;
 mod named_consumers;
+mod openwire;
 mod paged_out;
 mod passwords;
 mod peer_traffic;

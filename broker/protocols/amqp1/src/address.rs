@@ -9,6 +9,7 @@ use holdfast_session::adapter::temporary_queues::TEMPORARY_PREFIX;
 use holdfast_session::jms::{self, Destinations};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode_str, percent_encode};
 
+use crate::codec::Value;
 use crate::error::invalid;
 
 /// The node that takes the requests of [`crate::management`].
@@ -24,6 +25,23 @@ pub(crate) enum Address {
     Queue { name: ShortStr, is_created: bool },
     /// Without a key, each message's subject is its routing key.
     Exchange { name: ShortStr, key: Option<ShortStr> },
+}
+
+/// How a consumer's client expects a reply address.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum AddressStyle {
+    #[default]
+    Paths,
+    /// The plain name of a queue or topic, as Qpid JMS sends it.
+    JmsNames,
+}
+
+impl AddressStyle {
+    pub fn of_source(source: Value) -> Self {
+        let [.., capabilities] = source.fields::<11>();
+        let is_jms = ["queue", "topic", "temporary-queue", "temporary-topic"].iter().any(|it| capabilities.has(it));
+        if is_jms { Self::JmsNames } else { Self::Paths }
+    }
 }
 
 /// The session would drop line ends from some uses of a name, but not from others.

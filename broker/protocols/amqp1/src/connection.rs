@@ -257,7 +257,7 @@ impl ProtocolAdapter for Amqp1 {
                 if let Some(link) = self.outbound.get_mut(&channel).filter(|_| session.takes_deliveries()) {
                     link.push(
                         Some(tag),
-                        crate::message_conversion::encode(&message, redelivered),
+                        crate::message_conversion::encode(&message, redelivered, link.addresses),
                         &mut self.transport,
                         session,
                     )

@@ -20,6 +20,7 @@ use holdfast_session::adapter::Session;
 use holdfast_session::adapter::amqp1_links::{Browse, Browsed, BrowserPosition, Credit, LinkCall};
 use holdfast_session::{Outcome, Refusal};
 
+use crate::address::AddressStyle;
 use crate::codec::{Kind, OutValue, Value};
 use crate::connection::Amqp1;
 use crate::error::{Amqp1Error, invalid, over_limit, required};
@@ -88,6 +89,7 @@ pub(crate) struct Outbound {
     pub feed: Option<Feed>,
     /// The client has asked for the link's state with `echo`.
     pub owes_flow: bool,
+    pub addresses: AddressStyle,
     /// At most once: a message is acknowledged to its queue when its last frame is written.
     is_presettled: bool,
     /// For deliveries that the client settles without an outcome (§3.5.3).
@@ -153,6 +155,7 @@ impl Outbound {
             numbers,
             feed: None,
             owes_flow: false,
+            addresses: AddressStyle::of_source(attach.source),
             is_presettled: attach.settle_mode.uint() == Some(1),
             default_outcome: outcome_of(default_outcome),
             max_bytes: attach.max_bytes,
@@ -250,7 +253,12 @@ impl Outbound {
     ) -> Result<(), Refusal> {
         for Browsed { place, redelivered, message } in page {
             if self.selector().is_none_or(|selector| selector.matches(&message.properties, (*redelivered).into())) {
-                self.push(None, crate::message_conversion::encode(message, *redelivered), transport, session)?;
+                self.push(
+                    None,
+                    crate::message_conversion::encode(message, *redelivered, self.addresses),
+                    transport,
+                    session,
+                )?;
             }
             if let Some(Feed::Browser { after, .. }) = &mut self.feed {
                 *after = Some(*place);

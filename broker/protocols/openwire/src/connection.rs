@@ -15,6 +15,7 @@ use crate::error::{Class, JmsError, required};
 use crate::frame_reader::{Frame, FrameReader};
 use crate::handshake::Client;
 use crate::producers::{Producers, Publication, too_large};
+use crate::replay::Replay;
 use crate::temporary_destinations::TemporaryDestinations;
 use crate::transactions::Transactions;
 
@@ -51,6 +52,9 @@ pub(crate) enum Continuation {
     DeleteSubscription(ShortStr),
     /// It waits for the running commits, which need their consumers.
     Remove(Remove),
+    /// It waits for the running sends and commits.
+    LogOut,
+    LoggedOut,
     Close,
 }
 
@@ -84,11 +88,14 @@ pub struct OpenWire {
     pub(crate) consumers: Consumers,
     pub(crate) transactions: Transactions,
     pub(crate) temporary: TemporaryDestinations,
+    pub(crate) replay: Option<Replay>,
+    /// Ends the connection once the current command has its response.
+    pub(crate) ending: Option<Refusal>,
 }
 
 /// A client cannot be told to drop what it has prefetched, or to subscribe again. One with failover does both when it
 /// loses its connection.
-fn consumer_lost(reason: &str) -> Refusal {
+pub(crate) fn consumer_lost(reason: &str) -> Refusal {
     Refusal::new(ReplyCode::ConnectionForced, format!("a consumer has ended, so connect again: {reason}"))
 }
 
@@ -134,8 +141,11 @@ impl OpenWire {
             Command::Response(_) => Ok(Progress::Overlaps),
             Command::Shutdown(_) => Ok(Progress::Waits(Continuation::Close)),
             Command::Remove(remove) => Ok(Progress::Waits(Continuation::Remove(remove))),
-            Command::Connection(info) if self.phase == Phase::LoggedIn => self.claim(&info, session),
-            _ if self.phase != Phase::Open => Err(Class::IllegalState.error("the client id was refused: set another")),
+            Command::Connection(info) if self.phase == Phase::LoggedIn => self.log_in_again(&info, session),
+            _ if self.phase != Phase::Open => {
+                Err(Class::IllegalState
+                    .error("the connection was removed, or its client id was refused: set a client id"))
+            }
             // A client repeats it if its `connectResponseTimeout` has passed.
             Command::Connection(info) if info.client_id.as_deref() == self.no_local_id() => Ok(Progress::Done),
             Command::Session(_) => Ok(Progress::Done),
@@ -154,7 +164,8 @@ impl OpenWire {
 
     fn resume(&mut self, continuation: Continuation, session: &mut Session) -> Result<Progress, JmsError> {
         match continuation {
-            Continuation::Respond => {}
+            Continuation::Respond | Continuation::LoggedOut => {}
+            Continuation::LogOut => return Ok(self.log_out(session)),
             Continuation::Claim(info) => return self.claim(&info, session),
             Continuation::Open => self.phase = Phase::Open,
             Continuation::AddProducer(info) => self.producers.add(&info)?,
@@ -182,6 +193,11 @@ impl OpenWire {
                 self.end_send(publication.receipt, Err(refusal.into()), session);
                 return Ok(());
             }
+            // What is left ends with the socket.
+            Continuation::LoggedOut => {
+                self.continuation = Some(Continuation::Close);
+                return Ok(());
+            }
             Continuation::StartConsumer(channel) => self.consumer_refused(channel, refusal.into(), session),
             _ => refusal.into(),
         };
@@ -201,8 +217,11 @@ impl OpenWire {
         let object = required("object", remove.object)?;
         self.producers.remove(&object);
         self.remove_consumers(&object, remove.last_delivered, session);
-        let is_connection = matches!(object, ObjectId::Connection(_));
-        Ok(Progress::Waits(if is_connection { Continuation::Close } else { Continuation::Respond }))
+        Ok(Progress::Waits(match object {
+            ObjectId::Connection(_) if self.phase == Phase::Open && self.client.has_own_id => Continuation::LogOut,
+            ObjectId::Connection(_) => Continuation::Close,
+            _ => Continuation::Respond,
+        }))
     }
 
     fn must_wait(&mut self, session: &Session) -> bool {
@@ -212,6 +231,7 @@ impl OpenWire {
                 self.consumers.channels_of(object).any(|channel| self.transactions.is_settling(channel))
             }
             Some(Continuation::Close) => self.transactions.is_committing(),
+            Some(Continuation::LogOut) => self.transactions.is_committing() || self.producers.is_sending(),
             _ => false,
         };
         self.producers.must_pause(session)
@@ -227,9 +247,13 @@ impl OpenWire {
             false => MAX_LOGIN_FRAME_BYTES,
         };
         match self.reader.next_frame(input, max_bytes)? {
-            None => return Ok(Step::NeedsInput),
+            None => {
+                self.replay.iter_mut().for_each(Replay::input_ended);
+                return Ok(Step::NeedsInput);
+            }
             Some(frame) if !is_logged_in => self.greet(frame, session)?,
             Some(Frame::Whole(header, command)) => {
+                self.replay.take_if(|replay| !replay.add(header.id, session.now_us()));
                 self.current = header;
                 let progress = self.execute(command, session);
                 self.advance(progress, session);
@@ -242,7 +266,7 @@ impl OpenWire {
                 self.respond(header, Err(too_large(session)), session);
             }
         }
-        Ok(Step::Again)
+        self.ending.take().map_or(Ok(Step::Again), Err)
     }
 
     fn link_event(&mut self, channel: u16, event: LinkEvent, session: &mut Session) -> Result<(), Refusal> {
@@ -298,7 +322,7 @@ impl ProtocolAdapter for OpenWire {
                 self.consumers.deliver(channel, tag, redelivered, &message, session)
             }
             Event::Link { channel, event } => self.link_event(channel, event, session)?,
-            Event::Cancelled { channel } if self.consumers.has(channel) => {
+            Event::Cancelled { channel } if self.consumers.needs_queue(channel) => {
                 return Err(consumer_lost("its queue was deleted, or may no longer be read"));
             }
             Event::ChannelFailed { channel, refusal } => self.channel_failed(channel, refusal)?,
@@ -343,6 +367,7 @@ impl ProtocolAdapter for OpenWire {
             original_form: true,
             encoded_strings: true,
             uncounted_releases: true,
+            retriable_limits: true,
             ..Needs::default()
         }
     }
@@ -355,6 +380,18 @@ impl ProtocolAdapter for OpenWire {
         Some(self.client.client_id.as_str())
     }
 
+    fn connection_id(&self) -> Option<&str> {
+        Some(self.client.connection_id.as_str())
+    }
+
+    fn prefetch(&self, channel: u16) -> Option<u16> {
+        self.consumers.prefetch(channel)
+    }
+
+    fn earliest_close_us(&self) -> u64 {
+        self.client.earliest_close_us
+    }
+
     fn deadline_us(&self) -> Option<u64> {
         self.consumers.deadline_us().into_iter().chain(self.producers.paused_until_us()).min()
     }
@@ -365,6 +402,7 @@ impl ProtocolAdapter for OpenWire {
     }
 
     fn lasting_bytes(&self) -> usize {
-        self.producers.size_bytes() + self.consumers.size_bytes() + self.temporary.size_bytes()
+        let replay = self.replay.as_ref().map_or(0, Replay::size_bytes);
+        self.producers.size_bytes() + self.consumers.size_bytes() + self.temporary.size_bytes() + replay
     }
 }

@@ -9,8 +9,8 @@ use holdfast_session::adapter::amqp1_links::{Browse, Browsed, BrowserPosition, C
 use holdfast_session::adapter::{Message, Session};
 use holdfast_session::jms::{Destinations, Kind};
 
-use crate::codec::{Command, ConsumerId, Destination, DestinationKind, Dispatch, Header, JmsMessage};
-use crate::message_conversion::{DeliveryContext, from_stored};
+use crate::codec::{Ack, AckKind, Command, ConsumerId, Destination, DestinationKind, Dispatch, Header, JmsMessage};
+use crate::message_conversion::{DeliveryContext, TextEncodings, from_stored};
 use crate::unacked::Unacked;
 
 const PAGE_MESSAGES: u32 = 100;
@@ -22,6 +22,13 @@ pub(crate) enum OpenPull {
     /// Its time is over, but the queue may have a message on its way.
     Due,
     Draining,
+}
+
+/// A pull, and the number of the delivery that has ended it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ServedPull {
+    pull: OpenPull,
+    number: i64,
 }
 
 #[derive(Debug)]
@@ -39,6 +46,8 @@ pub(crate) enum State {
     Waiting,
     /// A browser has reached the end of its queue.
     Exhausted,
+    /// Its own connection has deleted its temporary queue.
+    Orphaned,
 }
 
 #[derive(Debug)]
@@ -55,6 +64,9 @@ pub(crate) struct Consumer {
     pub creation: Option<Header>,
     pub prefetch: usize,
     pub pull: Option<OpenPull>,
+    /// Until the next pull.
+    pub served_pull: Option<ServedPull>,
+    pub text_encodings: TextEncodings,
     pub unacked: Unacked,
     /// All messages that the client has got, and the total that the engine was last told.
     pub dispatched: u64,
@@ -63,7 +75,26 @@ pub(crate) struct Consumer {
     pub fixed_bytes: usize,
 }
 
+/// Whether the client says that it has kept a redelivery from its application, which then still waits for a message.
+fn hides_duplicate(ack: &Ack) -> bool {
+    let cause = ack.poison_cause.as_ref().and_then(|cause| cause.text.as_deref()).unwrap_or_default();
+    match ack.kind {
+        // The Java and C++ clients tell it from a poison message only by these words.
+        AckKind::Poison => cause.contains("Suppressing duplicate delivery"),
+        // The open transaction has the message already.
+        AckKind::Delivered => ack.first.is_none() && ack.count == 1,
+        _ => false,
+    }
+}
+
 impl Consumer {
+    /// The pull that still needs a message after this acknowledgement.
+    pub fn take_hidden_pull(&mut self, ack: &Ack) -> Option<OpenPull> {
+        let number = ack.last.as_ref()?.broker_sequence;
+        let served = self.served_pull.take_if(|served| served.number == number && hides_duplicate(ack))?;
+        Some(if served.pull == OpenPull::Draining { OpenPull::Due } else { served.pull })
+    }
+
     fn wanted(&self) -> usize {
         self.prefetch.saturating_sub(self.unacked.prefetched()).max(usize::from(self.pull.is_some()))
     }
@@ -82,6 +113,10 @@ impl Consumer {
     }
 
     pub fn ask_for_messages(&mut self, channel: u16, session: &mut Session) {
+        let has_ended = |pull: &mut OpenPull| matches!(pull, OpenPull::Due | OpenPull::Draining);
+        if self.state == State::Orphaned && self.pull.take_if(has_ended).is_some() {
+            self.write(None, session);
+        }
         if self.state != State::Ready {
             return;
         }
@@ -104,6 +139,9 @@ impl Consumer {
     }
 
     pub fn drained(&mut self, session: &mut Session) {
+        if self.state == State::Orphaned {
+            return;
+        }
         (self.state, self.granted) = (State::Ready, self.dispatched);
         if self.pull.take_if(|pull| *pull == OpenPull::Draining).is_some() {
             self.write(None, session);
@@ -136,12 +174,14 @@ impl Consumer {
         session: &mut Session,
     ) {
         let (destination, connection) = (self.source_of(stored), session.config().tag_seed);
-        let message = from_stored(stored, DeliveryContext { destination, connection, number, redelivered });
+        let text_encodings = self.text_encodings;
+        let message =
+            from_stored(stored, DeliveryContext { destination, connection, number, redelivered, text_encodings });
         if let Some(id) = &message.id {
             self.unacked.add(id, tag);
         }
         self.dispatched += 1;
-        self.pull = None;
+        self.served_pull = self.pull.take().map(|pull| ServedPull { pull, number });
         self.write(Some(message.into()), session);
     }
 

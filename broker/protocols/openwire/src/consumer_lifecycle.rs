@@ -10,7 +10,8 @@ use holdfast_session::adapter::{Message, Session};
 use holdfast_session::jms::{self, Destinations, Kind};
 
 use crate::codec::{
-    Command, ConsumerControl, ConsumerId, ConsumerInfo, Destination, DestinationKind, Header, LocalId, ObjectId, Pull,
+    Ack, Command, ConsumerControl, ConsumerId, ConsumerInfo, Destination, DestinationKind, Header, LocalId, ObjectId,
+    Pull, SessionId,
 };
 use crate::connection::{Continuation, FIRST_FREE_CHANNEL, OpenWire, Progress};
 use crate::consumer::{Browser, Consumer, OpenPull, State};
@@ -42,8 +43,22 @@ impl Consumers {
         Self { last_number: wall_ms.cast_signed() << 16, ..Self::default() }
     }
 
-    pub fn has(&self, channel: u16) -> bool {
-        self.by_channel.contains_key(&channel)
+    pub fn needs_queue(&self, channel: u16) -> bool {
+        self.by_channel.get(&channel).is_some_and(|it| it.state != State::Orphaned)
+    }
+
+    pub fn has_session(&self, session: i64) -> bool {
+        self.channels_of(&ObjectId::Session(SessionId { connection: None, value: session })).next().is_some()
+    }
+
+    /// Whether the last message that an acknowledgement names is a delivery on this connection.
+    pub fn has_delivered_last(&self, ack: &Ack) -> bool {
+        let consumer = ack.consumer.as_ref().and_then(|id| self.by_channel.get(&self.channel_of(id)?));
+        consumer.zip(ack.last.as_ref()).is_some_and(|(consumer, last)| consumer.unacked.has(last))
+    }
+
+    pub fn prefetch(&self, channel: u16) -> Option<u16> {
+        self.by_channel.get(&channel).map(|it| u16::try_from(it.prefetch).unwrap_or(u16::MAX))
     }
 
     pub fn is_running(&self, channel: u16) -> bool {
@@ -99,16 +114,30 @@ impl Consumers {
         let open = match u64::try_from(pull.timeout_ms) {
             Err(_) => OpenPull::Due,
             Ok(0) => OpenPull::Forever,
-            Ok(timeout_ms) => {
-                let until_us = session.now_us().saturating_add(timeout_ms.saturating_mul(1000));
-                self.deadline_us = Some(self.deadline_us.map_or(until_us, |known| known.min(until_us)));
-                OpenPull::Until(until_us)
-            }
+            Ok(timeout_ms) => OpenPull::Until(session.now_us().saturating_add(timeout_ms.saturating_mul(1000))),
         };
-        if let Some(consumer) = self.named(pull.consumer.as_ref())? {
-            consumer.pull = Some(open);
+        if let Some(channel) = self.channel_of(required("consumer id", pull.consumer.as_ref())?) {
+            self.open_pull(channel, open);
         }
         Ok(Progress::Done)
+    }
+
+    fn open_pull(&mut self, channel: u16, pull: OpenPull) {
+        if let OpenPull::Until(until_us) = pull {
+            self.deadline_us = Some(self.deadline_us.map_or(until_us, |known| known.min(until_us)));
+        }
+        if let Some(consumer) = self.change(channel) {
+            (consumer.pull, consumer.served_pull) = (Some(pull), None);
+        }
+    }
+
+    /// A client does not pull again after it has hidden a duplicate.
+    pub fn reopen_hidden_pull(&mut self, ack: &Ack) {
+        if let Some(channel) = ack.consumer.as_ref().and_then(|id| self.channel_of(id))
+            && let Some(pull) = self.by_channel.get_mut(&channel).and_then(|it| it.take_hidden_pull(ack))
+        {
+            self.open_pull(channel, pull);
+        }
     }
 
     pub fn deliver(&mut self, channel: u16, tag: u64, redelivered: bool, message: &Message, session: &mut Session) {
@@ -247,6 +276,8 @@ impl OpenWire {
             creation: None,
             prefetch: usize::try_from(info.prefetch).unwrap_or(0),
             pull: None,
+            served_pull: None,
+            text_encodings: self.client.text_encodings,
             unacked: Unacked::default(),
             dispatched: 0,
             granted: 0,
@@ -259,10 +290,8 @@ impl OpenWire {
         parts.options.is_exclusive |= info.is_exclusive;
         parts.options.priority = parts.options.priority.or((info.priority != 0).then_some(info.priority.into()));
         if named.is_temporary() {
-            let name = self.temporary.own_queue(named, session)?;
-            if named.kind == DestinationKind::TemporaryQueue {
-                parts.all = vec![jms::Destination { kind: Kind::Queue, name }];
-            }
+            let kind = if named.kind == DestinationKind::TemporaryQueue { Kind::Queue } else { Kind::Topic };
+            parts.all = vec![jms::Destination { kind, name: self.temporary.own_source(named, session)? }];
         }
         Ok(parts)
     }
@@ -286,6 +315,20 @@ impl OpenWire {
             self.respond(Header::default(), Err(error.clone()), session);
         }
         error
+    }
+
+    /// The consumers of a temporary queue that its connection deletes get nothing more, but can still acknowledge.
+    pub(crate) fn orphan_consumers(&mut self, deleted: &Destination, session: &mut Session) {
+        let is_orphan = |it: &Consumer| {
+            deleted.kind == DestinationKind::TemporaryQueue && it.destination == *deleted && it.browser.is_none()
+        };
+        let mut creations = Vec::new();
+        for (channel, consumer) in self.consumers.by_channel.iter_mut().filter(|(_, it)| is_orphan(it)) {
+            consumer.state = State::Orphaned;
+            creations.extend(consumer.creation.take());
+            self.consumers.changed.insert(*channel);
+        }
+        creations.into_iter().for_each(|creation| self.respond(creation, Ok(()), session));
     }
 
     /// Only the messages that the application has seen count as redelivered.

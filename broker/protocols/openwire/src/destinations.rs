@@ -56,7 +56,10 @@ impl OpenWire {
                 self.temporary.declare(&destination, session)?;
                 return Ok(self.wait_for(CONTROL_CHANNEL, Continuation::AddTemporary(destination)));
             }
-            DestinationChange::Remove if destination.is_temporary() => self.temporary.delete(&destination, session)?,
+            DestinationChange::Remove if destination.is_temporary() => {
+                self.orphan_consumers(&destination, session);
+                self.temporary.delete(&destination, session);
+            }
             DestinationChange::Add => parts.all.iter().for_each(|part| part.prepare(CONTROL_CHANNEL, session)),
             // A topic is only a routing key, so there is nothing to delete.
             DestinationChange::Remove => {

@@ -10,6 +10,9 @@ use crate::codec::{BrokerId, BrokerInfo, Command, ConnectionInfo, Header, MAGIC,
 use crate::connection::{CONTROL_CHANNEL, Continuation, OpenWire, PUBLISH_CHANNEL, Phase, Progress};
 use crate::error::{Class, JmsError};
 use crate::frame_reader::Frame;
+use crate::logout::LoginDigest;
+use crate::message_conversion::TextEncodings;
+use crate::replay::Replay;
 
 /// The shorter of both sides' timeouts applies.
 const INACTIVITY_MS: i64 = 30_000;
@@ -19,13 +22,22 @@ const MIN_INACTIVITY_MS: i64 = 300;
 const GRACE_US: u64 = 15_000_000;
 /// Clients connect at once, but log in only when their application first uses the connection.
 const MAX_UNUSED_US: u64 = 3_600_000_000;
+/// A client that fails over ignores a socket that ends while it finishes its replay, and then waits on it for ever. So
+/// the socket of such a client stays open for this long after its handshake.
+const REPLAY_SETTLES_US: u64 = 1_000_000;
 const MAX_OPTIONS_BYTES: usize = 8 << 10;
 
 /// What the client has said about itself.
 #[derive(Debug, Default)]
 pub(crate) struct Client {
     version: ShortStr,
+    pub text_encodings: TextEncodings,
+    pub login: LoginDigest,
+    pub connection_id: ShortStr,
     pub client_id: ShortStr,
+    /// Its application has chosen the client id, which is then claimed.
+    pub has_own_id: bool,
+    pub earliest_close_us: u64,
     connected_us: u64,
     has_failover: bool,
     /// It has replayed commands, and ignores the responses to those.
@@ -115,6 +127,8 @@ impl OpenWire {
             return Err(Refusal::new(ReplyCode::NotImplemented, text));
         }
         self.client.version = ShortStr::truncated(option("ProviderVersion").and_then(|it| it.as_text()).unwrap_or(""));
+        self.client.text_encodings = TextEncodings::of_platform(option("PlatformDetails").and_then(|it| it.as_text()));
+        self.client.earliest_close_us = session.now_us() + REPLAY_SETTLES_US;
         if let Some(timeout_ms @ 1..) = option("MaxInactivityDuration").and_then(FieldValue::as_i64) {
             let timeout_us = timeout_ms.clamp(MIN_INACTIVITY_MS, INACTIVITY_MS).cast_unsigned() * 1000;
             session.set_heartbeats(timeout_us / 3, timeout_us + GRACE_US);
@@ -130,6 +144,9 @@ impl OpenWire {
 
     fn log_in(&mut self, mut info: ConnectionInfo, session: &mut Session) -> Result<(), Refusal> {
         (self.client.has_failover, self.client.is_reconnect) = (info.has_failover, info.is_reconnect);
+        self.client.login = LoginDigest::of(&info, session);
+        self.client.earliest_close_us = if info.is_reconnect { session.now_us() + REPLAY_SETTLES_US } else { 0 };
+        self.replay = info.is_reconnect.then(|| Replay::new(session.now_us()));
         let (name, password) = (info.user.take().unwrap_or_default(), info.password.take());
         let client_id = ShortStr::truncated(info.client_id.as_deref().unwrap_or_default());
         let properties = [
@@ -160,8 +177,10 @@ impl OpenWire {
     /// A client whose id is taken may try again on the same connection.
     pub(crate) fn claim(&mut self, info: &ConnectionInfo, session: &mut Session) -> Result<Progress, JmsError> {
         let client_id = info.client_id.as_deref().unwrap_or_default();
-        if !is_generated(client_id) {
-            let instance = info.id.as_ref().and_then(|id| id.value.as_deref());
+        let instance = info.id.as_ref().and_then(|id| id.value.as_deref());
+        self.client.connection_id = ShortStr::truncated(instance.unwrap_or_default());
+        self.client.has_own_id = !is_generated(client_id);
+        if self.client.has_own_id {
             jms::claim_client_id(client_id, instance, CONTROL_CHANNEL, session)
                 .map_err(|refusal| Class::InvalidClientId.error(refusal.text))?;
         }
@@ -176,8 +195,13 @@ impl OpenWire {
         if is_silent || self.phase == Phase::Negotiating {
             return;
         }
-        let is_first_login = self.phase == Phase::Negotiated && !self.client.is_reconnect;
-        let header = if is_first_login { self.current.clone() } else { Header::default() };
-        self.respond(header, Err(refusal.into()), session);
+        let (error, is_login) = (JmsError::from(refusal), self.phase == Phase::Negotiated);
+        // An application also waits for a replayed login, if the first address has refused it.
+        if is_login {
+            self.respond(self.current.clone(), Err(error.clone()), session);
+        }
+        if !is_login || (self.client.is_reconnect && self.current.wants_response) {
+            self.respond(Header::default(), Err(error), session);
+        }
     }
 }

@@ -4,6 +4,8 @@
 //!
 //! ```text
 //!  negotiating ─WireFormatInfo─► negotiated ─ConnectionInfo─► logged in ─client id claimed─► open ─Remove─► end
+//!                                                                  ▲                          │
+//!                                                                  └─Remove, with a client id─┘
 //! ```
 //!
 //! Commands are carried out in order, and one that calls the engine keeps the next waiting. Only sends and commits
@@ -21,10 +23,12 @@
 //! | `codec` | frames and commands |
 //! | `frame_reader` | splits the input, within its limits |
 //! | `connection`, `handshake`, `error` | the order of commands; negotiation and login; exceptions |
+//! | `logout` | ends a connection whose socket may be used again |
 //! | `destinations`, `temporary_destinations` | finds, creates and deletes destinations; advisories |
 //! | `producers`, `replayed_sends` | sends; the marks by which a queue stores a replayed one once |
 //! | `consumer_lifecycle`, `consumer`, `unacked` | starts and ends consumers; prefetch and pulls; acknowledged ranges |
 //! | `transactions` | local transactions, and acknowledgements |
+//! | `replay` | recognises a commit whose acknowledgements a failover has lost |
 //! | `message_conversion` | to and from the stored form |
 
 pub mod codec;
@@ -35,8 +39,10 @@ mod destinations;
 mod error;
 mod frame_reader;
 mod handshake;
+mod logout;
 mod message_conversion;
 mod producers;
+mod replay;
 mod replayed_sends;
 mod temporary_destinations;
 mod transactions;

@@ -20,6 +20,7 @@ use crate::connection::{CONTROL_CHANNEL, Continuation, OpenWire, PUBLISH_CHANNEL
 use crate::destinations::{is_lasting_queue, parts_of, prepare_for_sends};
 use crate::error::{Class, JmsError, quoted, required};
 use crate::message_conversion::{self, Inflater};
+use crate::replay::Sends;
 use crate::replayed_sends::{Sender, StoredSends};
 use crate::transactions::local_transaction;
 
@@ -124,6 +125,10 @@ impl Producers {
         self.pending.range(number..).next().is_some_and(|(_, send)| send.receipt.header.wants_response)
     }
 
+    pub fn is_sending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     pub fn must_pause(&mut self, session: &Session) -> bool {
         self.inflater.must_pause(session.now_us()) || self.pending.len() >= MAX_PENDING
     }
@@ -169,6 +174,13 @@ impl OpenWire {
             window_bytes: message.window_bytes(),
             transaction: if let Some(TransactionId::Local(id)) = &message.transaction { Some(id.value) } else { None },
         };
+        if let Some(id) = receipt.transaction {
+            let sends = match self.consumers.has_session(receipt.producer.session) {
+                true => Sends::FromSessionWithConsumers,
+                false => Sends::FromSessionWithoutConsumers,
+            };
+            self.transactions.note_send(id, sends);
+        }
         let content = match self.convert(message, session) {
             Ok(content) => content,
             Err(error) => {
@@ -188,18 +200,20 @@ impl OpenWire {
 
     fn convert(&mut self, mut sent: JmsMessage, session: &Session) -> Result<Content, JmsError> {
         sent.transaction.as_ref().map(local_transaction).transpose()?;
+        for named in [&mut sent.destination, &mut sent.reply_to].into_iter().flatten() {
+            self.temporary.use_listed_name(named, session);
+        }
         let destination = required("destination", sent.destination.clone())?;
         let parts = parts_of(&destination)?;
         let max_bytes = session.config().message_max_bytes as usize;
         self.producers.inflater.inflate(&mut sent, max_bytes, session.now_us())?;
-        let reply_queue = sent.reply_to.as_ref().and_then(|to| match to.kind {
-            DestinationKind::Queue => ShortStr::new(to.name().to_owned()).ok(),
-            DestinationKind::TemporaryQueue => self.temporary.queues_of(to).last().cloned(),
-            DestinationKind::Topic | DestinationKind::TemporaryTopic => None,
+        let reply_key = sent.reply_to.as_ref().and_then(|to| match to.is_temporary() {
+            true => self.temporary.routing_keys(to).last().cloned(),
+            false => ShortStr::new(to.name().to_owned()).ok(),
         });
         let may_be_replayed = self.client.replays_sends() && (sent.header.wants_response || sent.is_persistent);
         planted_bug!(ReplayedSendStored => let may_be_replayed = false);
-        let stored = message_conversion::to_stored(sent, reply_queue, self.wall_ms(session))?;
+        let stored = message_conversion::to_stored(sent, reply_key, self.wall_ms(session))?;
         if stored.message.body.len() > max_bytes {
             return Err(too_large(session));
         }
@@ -211,22 +225,22 @@ impl OpenWire {
         if !destination.is_temporary() {
             return Ok(parts.all.clone());
         }
-        match self.temporary.queues_of(destination) {
+        let is_topic = destination.kind == DestinationKind::TemporaryTopic;
+        let kind = if is_topic { jms::Kind::Topic } else { jms::Kind::Queue };
+        match self.temporary.routing_keys(destination) {
             [] => {
                 let text = format!("the temporary destination {} no longer exists", quoted(destination.name()));
                 Err(Class::InvalidDestination.error(text))
             }
-            _ if destination.kind == DestinationKind::TemporaryTopic => Ok(parts.all.clone()),
-            queues => {
-                Ok(queues.iter().cloned().map(|name| jms::Destination { kind: jms::Kind::Queue, name }).collect())
-            }
+            keys => Ok(keys.iter().cloned().map(|name| jms::Destination { kind, name }).collect()),
         }
     }
 
     /// Called when the message's queues exist.
     pub(crate) fn publish(&mut self, Publication { receipt, content }: Publication, session: &mut Session) -> Progress {
         match (self.targets(&content), receipt.transaction) {
-            (Err(error), _) => self.end_send(receipt, Err(error), session),
+            // The requester has gone, which is no reason to repeat the work of a transaction.
+            (Err(error), _) => self.end_send(Receipt { transaction: None, ..receipt }, Err(error), session),
             (Ok(targets), Some(id)) => {
                 let result = self.transactions.add_send(id, &content.message, &targets, session);
                 self.end_send(receipt, result, session);

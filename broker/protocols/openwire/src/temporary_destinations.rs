@@ -2,21 +2,21 @@
 //!
 //! Each is an exclusive queue `jms-temp-KIND:NAME:CONNECTION`. That of a topic stays empty, and only shows that the topic
 //! exists. The client chooses `NAME`, and creates it again after a failover, when its stale connection may still have
-//! the old queue. So one destination can have several queues, and each gets its messages.
+//! the old queue. So one destination can have several queues, and each gets its messages. The engine decides whose
+//! queues a name leads to, and lists the others under aliases.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 use holdfast_session::adapter::Session;
-use holdfast_session::adapter::temporary_queues::{TEMPORARY_PREFIX, TemporaryQueues};
+use holdfast_session::adapter::temporary_queues::{Listing, TEMPORARY_PREFIX, TemporaryQueues};
 
 use crate::codec::{
     BodyKind, Command, ConsumerId, Destination, DestinationChange, DestinationInfo, DestinationKind, Dispatch,
     JmsMessage,
 };
 use crate::connection::CONTROL_CHANNEL;
-use crate::destinations::delete_unused;
 use crate::error::{Class, JmsError, quoted};
 use crate::message_conversion::generated_id;
 
@@ -49,9 +49,16 @@ fn stem_of(destination: &Destination) -> String {
     format!("{TEMPORARY_PREFIX}{kind}:{}", destination.name())
 }
 
-fn queue_name(destination: &Destination, session: &Session) -> Result<ShortStr, JmsError> {
-    ShortStr::new(format!("{}:{:016x}", stem_of(destination), session.config().tag_seed))
+fn queue_name(stem: &str, session: &Session) -> Result<ShortStr, JmsError> {
+    ShortStr::new(format!("{stem}:{:016x}", session.config().tag_seed))
         .map_err(|_| Class::InvalidDestination.error("the name of a temporary destination has at most 223 bytes"))
+}
+
+/// The C++ client deletes its temporary destinations before it closes their consumers.
+fn delete_queue(stem: &str, session: &mut Session) {
+    if let Ok(queue) = queue_name(stem, session) {
+        session.send(CONTROL_CHANNEL, Method::QueueDelete { queue, if_unused: false, if_empty: false, no_wait: false });
+    }
 }
 
 /// `None` unless the destination consists of the advisory topics that are served.
@@ -91,7 +98,7 @@ impl Watcher {
 impl TemporaryDestinations {
     pub fn declare(&self, destination: &Destination, session: &mut Session) -> Result<(), JmsError> {
         let declare = Method::QueueDeclare {
-            queue: queue_name(destination, session)?,
+            queue: queue_name(&stem_of(destination), session)?,
             passive: false,
             durable: false,
             exclusive: true,
@@ -107,23 +114,42 @@ impl TemporaryDestinations {
         self.own.insert(stem_of(destination));
     }
 
-    pub fn delete(&mut self, destination: &Destination, session: &mut Session) -> Result<(), JmsError> {
-        if self.own.remove(&stem_of(destination)) {
-            delete_unused(queue_name(destination, session)?, session);
+    pub fn delete(&mut self, destination: &Destination, session: &mut Session) {
+        if let Some(stem) = self.own.take(&stem_of(destination)) {
+            delete_queue(&stem, session);
         }
-        Ok(())
     }
 
-    pub fn own_queue(&self, destination: &Destination, session: &Session) -> Result<ShortStr, JmsError> {
-        if !self.own.contains(&stem_of(destination)) {
+    pub fn delete_all(&mut self, session: &mut Session) {
+        std::mem::take(&mut self.own).iter().for_each(|stem| delete_queue(stem, session));
+    }
+
+    fn own_listing(&self, destination: &Destination, session: &Session) -> Option<&Listing> {
+        self.queues.by_queue.get(queue_name(&stem_of(destination), session).ok()?.as_str())
+    }
+
+    /// The name of a temporary queue's queue, or the routing key of a temporary topic.
+    pub fn own_source(&self, destination: &Destination, session: &Session) -> Result<ShortStr, JmsError> {
+        let stem = stem_of(destination);
+        if !self.own.contains(&stem) {
             let text = format!("only the connection that created {} can consume from it", quoted(destination.name()));
             return Err(Class::InvalidDestination.error(text));
         }
-        queue_name(destination, session)
+        let listed = self.own_listing(destination, session).map(|listing| listing.routing_key.clone());
+        listed.map_or_else(|| queue_name(&stem, session), Ok)
+    }
+
+    /// Gives a temporary destination of this connection the name that leads to it, which may be an alias.
+    pub fn use_listed_name(&self, destination: &mut Destination, session: &Session) {
+        if destination.is_temporary()
+            && let Some(listing) = self.own_listing(destination, session)
+        {
+            destination.name = Some(listing.name.clone());
+        }
     }
 
     /// The newest is the last. There is none if the destination was deleted.
-    pub fn queues_of(&self, destination: &Destination) -> &[ShortStr] {
+    pub fn routing_keys(&self, destination: &Destination) -> &[ShortStr] {
         self.queues.by_stem.get(&stem_of(destination)).map_or(&[], Vec::as_slice)
     }
 

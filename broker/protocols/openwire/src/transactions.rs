@@ -12,9 +12,10 @@ use holdfast_session::adapter::{Message, Routing, Session};
 use holdfast_session::{Outcome, jms};
 
 use crate::codec::{Ack, AckKind, Header, TransactionId, TransactionInfo, TransactionStep};
-use crate::connection::{FIRST_FREE_CHANNEL, OpenWire, Progress};
+use crate::connection::{FIRST_FREE_CHANNEL, OpenWire, Progress, consumer_lost};
 use crate::error::{Class, JmsError, required, unsupported};
 use crate::producers::{addressed, unmarked_routing};
+use crate::replay::{Replay, Sends};
 use crate::unacked::{DELIVERY_BYTES, Delivery};
 
 /// Each JMS session has at most one.
@@ -28,6 +29,9 @@ type Acknowledged = BTreeMap<u16, Vec<Delivery>>;
 
 #[derive(Debug, Default)]
 struct Transaction {
+    /// The number of the command that has begun it.
+    begun_by: i32,
+    tried_sends: Sends,
     sends: Vec<(Message, Routing)>,
     acknowledged: Acknowledged,
     /// Its commit gets this error.
@@ -116,6 +120,24 @@ impl Transactions {
             transaction.failure.get_or_insert(error);
             transaction.sends = Vec::new();
             self.bytes -= std::mem::take(&mut transaction.bytes);
+        }
+    }
+
+    pub fn note_send(&mut self, id: i64, sends: Sends) {
+        if let Some(transaction) = self.open.get_mut(&id) {
+            transaction.tried_sends = sends;
+        }
+    }
+
+    pub fn discard_open(&mut self) {
+        (self.open, self.bytes) = Default::default();
+    }
+
+    fn fail_if_acks_are_lost(&mut self, id: i64, commit: &Header, replay: &Replay) {
+        let Some(it) = self.open.get(&id).filter(|it| it.acknowledged.is_empty()) else { return };
+        if replay.may_have_lost_acks(it.tried_sends, it.begun_by, commit.id) {
+            let text = "a failover may have lost the transaction's acknowledgements: repeat its work";
+            self.fail(id, Class::RolledBack.error(text));
         }
     }
 
@@ -211,8 +233,11 @@ impl OpenWire {
                 let text = format!("a connection has at most {MAX_OPEN} open transactions: use several connections");
                 return Err(Class::ResourceAllocation.error(text));
             }
-            TransactionStep::Begin => _ = self.transactions.open.entry(id).or_default(),
+            TransactionStep::Begin => self.transactions.open.entry(id).or_default().begun_by = info.header.id,
             TransactionStep::Commit => {
+                if let Some(replay) = &self.replay {
+                    self.transactions.fail_if_acks_are_lost(id, &info.header, replay);
+                }
                 self.transactions.commit(id, info.header.clone(), session)?;
                 return Ok(Progress::Overlaps);
             }
@@ -246,6 +271,7 @@ impl OpenWire {
     pub(crate) fn acknowledge(&mut self, ack: &Ack, session: &mut Session) -> Result<Progress, JmsError> {
         let transaction = ack.transaction.as_ref().map(local_transaction).transpose()?;
         let id = required("consumer id", ack.consumer.as_ref())?;
+        self.consumers.reopen_hidden_pull(ack);
         let found = self.consumers.channel_of(id).and_then(|it| Some((it, self.consumers.change(it)?)));
         let Some((channel, consumer)) = found else {
             let is_harmless = self.temporary.is_watcher(id) || ack.kind == AckKind::Delivered;
@@ -290,6 +316,11 @@ impl OpenWire {
             "an acknowledgement does not match this connection's deliveries, so its messages stay in their queue";
         let has_consumer = ack.consumer.as_ref().is_some_and(|id| self.consumers.channel_of(id).is_some());
         let is_unexpected = has_consumer && !self.client.is_reconnect && ack.count > 1;
+        // A client keeps the messages of a failed acknowledgement in each later one, until it fails over. So one message
+        // from its last connection would fail them all.
+        if self.client.is_reconnect && ack.header.wants_response && self.consumers.has_delivered_last(ack) {
+            self.ending = Some(consumer_lost("it acknowledges messages of an earlier connection"));
+        }
         match transaction {
             Some(id) => self.transactions.fail(id, Class::RolledBack.error(text)),
             None if ack.header.wants_response || is_unexpected => return Err(Class::General.error(text)),

@@ -71,6 +71,11 @@ impl Unacked {
         named.chain(self.deliveries.values().take(MAX_SEARCHED)).find(|it| it.identity == identity).map(|it| it.number)
     }
 
+    /// Whether the id is that of a delivery on this connection.
+    pub fn has(&self, id: &MessageId) -> bool {
+        self.deliveries.get(&id.broker_sequence).is_some_and(|it| it.identity == identity_of(id))
+    }
+
     pub fn free_prefetch_through(&mut self, number: i64) {
         self.prefetched.extract_if(..=number, |_| true).for_each(drop);
     }

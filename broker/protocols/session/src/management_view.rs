@@ -77,11 +77,12 @@ impl Connection {
         for run in channel.unacked.runs() {
             *unacked.entry(run.handle.consumer).or_default() += run.count;
         }
+        let prefetch = self.adapter().and_then(|adapter| adapter.prefetch(id.number));
         let consumers = channel.consumers.iter().map(|(number, consumer)| ConsumerView {
             number: *number,
             tag: consumer.tag.to_string(),
             exclusive: consumer.exclusive,
-            prefetch: consumer.prefetch,
+            prefetch: prefetch.unwrap_or(consumer.prefetch),
             unacked: unacked.get(number).copied().unwrap_or_default(),
         });
         Some(ChannelView {

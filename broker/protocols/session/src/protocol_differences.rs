@@ -24,4 +24,6 @@ pub struct Needs {
     pub prompt_confirms: bool,
     /// After a clean close, the broker closes the socket. Otherwise it leaves that to the client.
     pub broker_closes_socket: bool,
+    /// A member that is full says so with 320, since the client would give up at 530 without trying another member.
+    pub retriable_limits: bool,
 }

@@ -206,6 +206,9 @@ impl MachineVersion {
     pub const RABBITMQ_COMPATIBILITY: MachineVersion = MachineVersion(13);
     /// The voters of the metadata are spread over zones again when a member starts or its zone changes.
     pub const METADATA_OVER_ZONES: MachineVersion = MachineVersion(13);
+    /// The names of OpenWire's temporary destinations are reserved, the metadata remember whose they were, and only its
+    /// owner gets a temporary topic's messages ([`crate::meta::temporary_destinations`]).
+    pub const TEMPORARY_OWNERS: MachineVersion = MachineVersion(14);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(14);
 }

@@ -6,13 +6,14 @@ import struct
 import uuid
 from typing import Any, ClassVar
 
+import pytest
 from confluent_kafka import TopicPartition
 from proton import Message, ulong
 from proton.reactor import Selector
 
 from cases.promises.logins import MosquittoUser, Scram
 from cases.promises.protocols import Amqp, Amqp1, Kafka, Mqtt, Stomp
-from cases.promises.protocols.openwire import ReturningOpenWire
+from cases.promises.protocols.openwire import OpenWire, ReturningOpenWire
 from cases.promises.tenant import Tenant
 from harness import HOST, TIMEOUT, openwire
 from harness.brokers import until
@@ -516,6 +517,24 @@ class OpenWireSends(State):
         same(self.tenant.ready("q"), 2)
 
 
+class OpenWireNames(State):
+    """Whose the names of temporary destinations are, while their client is gone."""
+
+    lacks: ClassVar = OpenWireSends.lacks
+    REPLIES = openwire.Destination(f"{ReturningOpenWire.name}:1", openwire.Code.TEMPORARY_QUEUE)
+
+    def fill(self) -> None:
+        with ReturningOpenWire(self.login) as owner:
+            owner.connection.send(openwire.Destination("q"))
+            owner.connection.create(self.REPLIES)
+
+    def check(self) -> None:
+        with OpenWire(self.login) as stranger, OpenWire(self.login) as responder:
+            stranger.connection.create(self.REPLIES)
+            with pytest.raises(openwire.JmsError, match="no longer exists"):
+                responder.connection.send(self.REPLIES)
+
+
 class ShovelBacklog(State):
     """What a shovel from an exchange has collected while its destination is missing."""
 
@@ -619,7 +638,7 @@ ALL: tuple[type[State], ...] = (
     *(JmsDelayed, JmsDeadLetters),
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction, KafkaAcls),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
-    *(OpenWireSubscription, OpenWireSends),
+    *(OpenWireSubscription, OpenWireSends, OpenWireNames),
     *(Amqp1Selected, AmqpBindingSelectors, AmqpJmsGroups),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),
     *(StompSubscription, ShovelBacklog, Passwords, HttpDefinitions, HttpProtection),

@@ -140,7 +140,7 @@ class Frames(Case):
         client.do("send", "/topic/t", "x")
 
     def test_the_repeats_of_activemq_are_rejected(self) -> None:
-        for name in "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_CRON":
+        for name in "AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_CRON":
             client = self.stomp()
             client.do("send", "/topic/t", "x", None, {name: "0"})
             self.assertRegex(client.ask("send", "/queue/new", "x", None, {name: "5000"}).body, f"{name}.* not supported")

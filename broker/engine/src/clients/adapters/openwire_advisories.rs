@@ -5,17 +5,15 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use holdfast_amqp_codec::ShortStr;
-use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::MetaMachine;
-use holdfast_session::adapter::temporary_queues::{TEMPORARY_PREFIX, TemporaryQueues};
+use holdfast_machines::meta::temporary_destinations::TemporaryQueue;
+use holdfast_session::adapter::temporary_queues::{Listing, TEMPORARY_PREFIX, TemporaryQueues};
 
+use super::temporary_owners::listed_names;
 use crate::clients::Connections;
 use crate::cluster::Cluster;
 use crate::io::ConnId;
-
-/// The argument with the user who has declared a temporary queue.
-const CREATOR: &str = "x-holdfast-creator";
 
 #[derive(Default)]
 struct WatchedVhost {
@@ -30,15 +28,6 @@ pub(crate) struct TemporaryQueueWatch {
     vhosts: BTreeMap<String, WatchedVhost>,
 }
 
-/// All clients learn the names of temporary destinations. So that none can get another user's replies by declaring the
-/// same name, a list has only the queues of the user who came first.
-pub(in crate::clients) fn record_creator(queue: &str, user: &str, arguments: &mut Arguments) {
-    if queue.starts_with(TEMPORARY_PREFIX) {
-        arguments.0.retain(|(name, _)| name != CREATOR);
-        arguments.0.push((CREATOR.to_owned(), Value::LongString(user.to_owned().into())));
-    }
-}
-
 /// The oldest comes first.
 fn temporary_queues(vhost: &str, meta: &MetaMachine) -> Vec<QueueId> {
     let from = (Bound::Included(TEMPORARY_PREFIX), Bound::Unbounded);
@@ -48,25 +37,27 @@ fn temporary_queues(vhost: &str, meta: &MetaMachine) -> Vec<QueueId> {
     queues
 }
 
-fn list_of(queues: &[QueueId], before: &TemporaryQueues, meta: &MetaMachine) -> TemporaryQueues {
-    let (mut by_stem, mut creators) = (BTreeMap::<String, Vec<ShortStr>>::new(), BTreeMap::new());
-    for info in queues.iter().filter_map(|queue| meta.queue(*queue)).filter(|info| info.exclusive.is_some()) {
-        let Some((stem, _)) = info.name.rsplit_once(':') else { continue };
-        let creator = info.arguments.get(CREATOR);
-        if *creators.entry(stem).or_insert(creator) == creator {
-            by_stem.entry(stem.to_owned()).or_default().push(ShortStr::truncated(&info.name));
+fn list_of(queues: &[QueueId], vhost: &str, before: &TemporaryQueues, meta: &MetaMachine) -> TemporaryQueues {
+    let queues: Vec<_> = queues.iter().filter_map(|queue| TemporaryQueue::of(meta.queue(*queue)?)).collect();
+    let (mut by_stem, mut by_queue) = (BTreeMap::<String, Vec<ShortStr>>::new(), BTreeMap::new());
+    for (queue, name) in queues.iter().zip(listed_names(&queues, vhost, meta)) {
+        let routing_key = ShortStr::truncated(&queue.routing_key());
+        let keys = by_stem.entry(format!("{}{name}", queue.prefix)).or_default();
+        if !keys.contains(&routing_key) {
+            keys.push(routing_key.clone());
         }
+        by_queue.insert(queue.queue.to_owned(), Listing { name, routing_key });
     }
     let added = by_stem.keys().filter(|stem| !before.by_stem.contains_key(*stem));
     let removed = before.by_stem.keys().filter(|stem| !by_stem.contains_key(*stem));
-    TemporaryQueues { changed: added.chain(removed).cloned().collect(), by_stem }
+    TemporaryQueues { changed: added.chain(removed).cloned().collect(), by_stem, by_queue }
 }
 
 impl WatchedVhost {
     fn refresh(&mut self, vhost: &str, meta: &MetaMachine, connections: &mut Connections) {
         let queues = temporary_queues(vhost, meta);
         if queues != self.queues {
-            (self.list, self.queues) = (list_of(&queues, &self.list, meta).into(), queues);
+            (self.list, self.queues) = (list_of(&queues, vhost, &self.list, meta).into(), queues);
             self.conns.iter().for_each(|conn| self.tell(*conn, connections));
         }
     }

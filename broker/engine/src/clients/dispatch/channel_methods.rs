@@ -199,6 +199,10 @@ impl Clients {
         if let JmsCall::ClaimClientId(claim) = call {
             return self.jms_client_ids.claim(from, claim, &mut self.connections, cluster, cx);
         }
+        if call == JmsCall::ReleaseClientId {
+            self.jms_client_ids.release(from, &mut self.connections, cluster, cx);
+            return Ok(());
+        }
         let gate = self.connections.gate(conn, cluster, cx)?;
         let command = jms::permitted_command(&call, gate, cluster)?;
         let barrier = jms::must_wait_for_members(&call, gate, cluster).then(|| command_without_effect(&cluster.local));

@@ -128,7 +128,7 @@ pub(super) fn route(
     queues: &mut Vec<QueueId>,
 ) -> Result<(), RouteError> {
     assert_eq!(permit.name_for(Operation::Publish), publication.exchange, "a message passes its permit's exchange");
-    meta.router().route(publication, queues)?;
+    meta.route(publication, queues)?;
     skip_absent(publication, meta, queues);
     Ok(())
 }

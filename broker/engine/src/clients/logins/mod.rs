@@ -218,13 +218,16 @@ impl Logins {
                 client.session.allow_impersonation();
             }
         }
+        // Another member may have the capacity that this one lacks.
+        let tries_others = connections.connected.get(&conn).is_some_and(|it| it.session.needs().retriable_limits);
+        let code = if tries_others && result.is_ok() { ReplyCode::ConnectionForced } else { ReplyCode::NotAllowed };
         let result = result.and_then(|()| memory_accounting::lack_of_memory(connections, conn, cx).map_or(Ok(()), Err));
         let result = match is_full && !(result.is_ok() && memory_accounting::evict_for(connections, conn, cx)) {
             true => Err(format!("connection refused: node connection limit ({max}) is reached")),
             false => result,
         };
         if result.is_err() || !self.counts_before_open(conn, connections, cluster) {
-            connections.vhost_opened(conn, result.map_err(|text| Refusal::new(ReplyCode::NotAllowed, text)), cx);
+            connections.vhost_opened(conn, result.map_err(|text| Refusal::new(code, text)), cx);
         }
     }
 }

@@ -11,7 +11,7 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::convert_arguments_and_errors::{arguments_of, refusal_of};
 use crate::clients::adapters::jms;
-use crate::clients::adapters::openwire_advisories::record_creator;
+use crate::clients::adapters::temporary_owners::record_creator;
 use crate::clients::commands::queue_counts::CountRequest;
 use crate::clients::gate::{ClientGate, PermittedQueue};
 use crate::clients::streams::refuse_for_stream;
@@ -70,8 +70,8 @@ pub(in crate::clients) fn declare(
     )?;
     let mut arguments = arguments_of(arguments);
     QueueType::drop_undefined(&mut arguments);
-    if let Some(endpoint) = connections.endpoint(conn).filter(|_| exclusive) {
-        record_creator(&name, &endpoint.identity.name, &mut arguments);
+    if exclusive {
+        record_creator(&name, &mut arguments, connections.gate(conn, cluster, cx)?)?;
     }
     cluster.metadata().map_or(Ok(()), |meta| meta.check_streams_exist(&arguments)).map_err(refusal_of)?;
     cluster.metadata().map_or(Ok(()), |meta| meta.check_message_groups_exist(&arguments)).map_err(refusal_of)?;

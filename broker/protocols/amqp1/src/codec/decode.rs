@@ -226,6 +226,11 @@ impl<'a> Value<'a> {
         self.unsigned()?.try_into().ok()
     }
 
+    /// In milliseconds since 1970.
+    pub fn timestamp(self) -> Option<i64> {
+        if let Scalar::Timestamp(ms) = self.scalar()? { Some(ms) } else { None }
+    }
+
     pub fn binary(self) -> Option<&'a [u8]> {
         matches!(self.code, 0xa0 | 0xb0).then_some(self.content)
     }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_amqp_codec::{BasicProperties, FieldValue, ShortStr};
+use holdfast_amqp_codec::{BasicProperties, FieldValue, JMS_GROUP_HEADER, ShortStr};
 use holdfast_session::adapter::Message;
 use holdfast_session::amqp1_preserved_fields::ORIGIN_HEADER;
 
 use super::delivery_times::without_expiry;
-use super::{CORRELATION_ID, ENCODED, MESSAGE_ID, REPLY_TOPIC, Sections, bytes_of, is_brokers};
-use crate::address::{TOPICS, encoded, of_queue};
+use super::openwire_origin::OpenWireOrigin;
+use super::{CORRELATION_ID, ENCODED, JMS_REPLY_KIND, MESSAGE_ID, REPLY_TOPIC, Sections, bytes_of, is_brokers};
+use crate::address::{Address, AddressStyle, TOPICS, encoded, of_queue};
 use crate::codec::{Kind, OutValue};
 
 const DELIVERY_COUNT: &str = "x-delivery-count";
@@ -19,14 +20,19 @@ struct Stored<'a> {
     message: &'a Message,
     view: BasicProperties,
     headers: Vec<(ShortStr, FieldValue)>,
+    openwire: Option<OpenWireOrigin>,
+    addresses: AddressStyle,
 }
 
 /// The payload of a delivery. The header and the annotations are the broker's to write. The bare message must not
 /// change on its way (§3.2), so it is the publisher's own bytes if it came over AMQP 1.0.
-pub(crate) fn encode(message: &Message, redelivered: bool) -> Vec<u8> {
+pub(crate) fn encode(message: &Message, redelivered: bool, addresses: AddressStyle) -> Vec<u8> {
     let view = message.properties.view().unwrap_or_default();
     let headers = view.headers.iter().flat_map(|table| table.iter()).collect();
-    let stored = Stored { message, view, headers };
+    let mut stored = Stored { message, view, headers, openwire: None, addresses };
+    if let Some(FieldValue::Octets(origin)) = stored.header(ORIGIN_HEADER) {
+        stored.openwire = OpenWireOrigin::read(origin);
+    }
     let mut out = Vec::with_capacity(256 + message.properties.as_bytes().len() + message.body.len());
     let origin = stored.origin();
     stored.write_header(redelivered, &mut out);
@@ -133,6 +139,10 @@ impl Stored<'_> {
         {
             map.extend([OutValue::Symbol("x-basic-type"), OutValue::Text(kind)]);
         }
+        let reply_kind = self.openwire.and_then(|it| it.reply_kind).map(FieldValue::I8);
+        if let Some(kind) = reply_kind.as_ref().filter(|_| taken.insert(JMS_REPLY_KIND)) {
+            map.extend([OutValue::Symbol(JMS_REPLY_KIND), OutValue::Field(kind)]);
+        }
         for (name, value) in &self.headers {
             let name = if *name == "CC" { "x-cc" } else { name.as_str() };
             // The keys of annotations are symbols, which are ASCII.
@@ -187,25 +197,45 @@ impl Stored<'_> {
         self.write_body(out);
     }
 
-    /// §3.2.4. `to`, `subject` and `absolute-expiry-time` stay null, and `app_id` becomes `group-id`.
+    fn reply_address(&self) -> Option<String> {
+        let wants_name = self.addresses == AddressStyle::JmsNames && self.openwire.is_some();
+        let is_plain = |name: &str| wants_name && !name.starts_with('/');
+        if let Some(key) = self.header(REPLY_TOPIC).and_then(FieldValue::as_text) {
+            let path = || format!("/exchanges/{TOPICS}/{}", encoded(key.as_bytes()));
+            return Some(if is_plain(key) { key.to_owned() } else { path() });
+        }
+        let queue = self.view.reply_to.as_ref()?;
+        // A send to a plain name would create the queue again.
+        let is_temporary = Address::Queue { name: queue.clone(), is_created: false }.is_temporary_queue();
+        Some(if is_plain(queue.as_str()) && !is_temporary { queue.to_string() } else { of_queue(queue) })
+    }
+
+    /// §3.2.4. `to` stays null, and `app_id` becomes `group-id`. Only OpenWire's messages have a subject, an expiry
+    /// time, a group sequence, and milliseconds in their creation time.
     fn write_properties(&self, out: &mut Vec<u8>) {
-        let view = &self.view;
-        let topic = self.header(REPLY_TOPIC).and_then(FieldValue::as_text);
-        let reply_to = topic.map(|key| format!("/exchanges/{TOPICS}/{}", encoded(key.as_bytes())));
-        let reply_to = reply_to.or(view.reply_to.as_ref().map(of_queue));
+        let (view, reply_to) = (&self.view, self.reply_address());
+        let jms_text = |name| self.openwire.and_then(|_| self.header(name)?.as_text());
+        let jms_number = |name| self.openwire.and_then(|_| self.header(name)?.as_i64());
+        let subject = self.openwire.and(text_of(view.kind.as_ref())).or(jms_text("JMSType"));
+        // A dead letter has lost its TTL, and must not expire again in the client.
+        let expires_at_ms = self.openwire.filter(|_| view.expiration.is_some()).map(|it| it.expires_at_ms);
+        let expires_at_ms = expires_at_ms.filter(|ms| *ms > 0).map(i64::cast_unsigned);
+        let created_ms = jms_number("timestamp_in_ms").and_then(|ms| u64::try_from(ms).ok());
+        let created_ms = created_ms.or(view.timestamp.map(|seconds| seconds.saturating_mul(1000)));
         let symbol = |property| text_of(property).filter(|it| it.is_ascii()).map_or(OutValue::Null, OutValue::Symbol);
         let properties = [
             self.id(view.message_id.as_ref(), MESSAGE_ID),
             view.user_id.as_ref().map_or(OutValue::Null, |user| OutValue::Binary(user.as_bytes())),
             OutValue::Null,
-            OutValue::Null,
+            subject.map_or(OutValue::Null, OutValue::Text),
             reply_to.as_deref().map_or(OutValue::Null, OutValue::Text),
             self.id(view.correlation_id.as_ref(), CORRELATION_ID),
             symbol(view.content_type.as_ref()),
             symbol(view.content_encoding.as_ref()),
-            OutValue::Null,
-            view.timestamp.map_or(OutValue::Null, |seconds| OutValue::Timestamp(seconds.saturating_mul(1000))),
-            text_of(view.app_id.as_ref()).map_or(OutValue::Null, OutValue::Text),
+            expires_at_ms.map_or(OutValue::Null, OutValue::Timestamp),
+            created_ms.map_or(OutValue::Null, OutValue::Timestamp),
+            jms_text(JMS_GROUP_HEADER).or(text_of(view.app_id.as_ref())).map_or(OutValue::Null, OutValue::Text),
+            jms_number("JMSXGroupSeq").map_or(OutValue::Null, |sequence| OutValue::Uint(sequence as u32)),
         ];
         if !properties.iter().all(OutValue::is_null) {
             OutValue::Composite(Kind::Properties, &properties).write(out);

@@ -11,10 +11,11 @@
 //! ```
 //!
 //! `to_stored` and `from_stored` hold the two directions. `delivery_times` handles delays, and `to_plain_text` shows a body
-//! that is a string to other protocols.
+//! that is a string to other protocols. `openwire_origin` reads the JMS headers of a message that came over OpenWire.
 
 mod delivery_times;
 mod from_stored;
+mod openwire_origin;
 #[cfg(test)]
 mod tests;
 mod to_plain_text;
@@ -33,6 +34,8 @@ pub(crate) use to_stored::{field_of, table_of};
 const ENCODED: &str = "amqp-1.0";
 /// MQTT's response topic.
 const REPLY_TOPIC: &str = "x-reply-to-topic";
+/// What Qpid JMS says of the reply address, with the numbers of [`Sections::jms_destination`].
+const JMS_REPLY_KIND: &str = "x-opt-jms-reply-to";
 /// These two headers hold ids that are binary, or too long for their properties.
 const MESSAGE_ID: &str = "x-message-id";
 const CORRELATION_ID: &str = "x-correlation-id";
@@ -151,5 +154,9 @@ impl<'a> Sections<'a> {
 
     pub fn is_for_topic(&self) -> bool {
         matches!(self.jms_destination(), Some(1 | 3))
+    }
+
+    fn replies_to_topic(&self) -> bool {
+        matches!(field_of(self.annotations.get(JMS_REPLY_KIND)).and_then(|kind| kind.as_i64()), Some(1 | 3))
     }
 }

@@ -4,8 +4,13 @@ use holdfast_session::adapter::Message;
 use holdfast_session::amqp1_preserved_fields::without_origin;
 use proptest::prelude::*;
 
-use super::{Sections, bytes_of, encode};
+use super::{Sections, bytes_of};
+use crate::address::AddressStyle;
 use crate::codec::{Frame, Kind, MAX_DEPTH, OutValue, Value};
+
+fn encode(message: &Message, redelivered: bool) -> Vec<u8> {
+    super::encode(message, redelivered, AddressStyle::Paths)
+}
 
 fn stored(bytes: &[u8]) -> Option<Message> {
     let payload = Bytes::copy_from_slice(bytes);

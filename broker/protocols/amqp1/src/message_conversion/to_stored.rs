@@ -82,8 +82,8 @@ fn stored_id(id: Value, name: &'static str, headers: &mut Headers) -> Option<Sho
 }
 
 /// Clients of AMQP 0-9-1 reply to a queue's bare name, and those of MQTT to the topic in a header.
-fn stored_reply_to(reply_to: Value, headers: &mut Headers) -> Option<ShortStr> {
-    match reply_to.text().and_then(|it| Address::parse(it, false).ok()) {
+fn stored_reply_to(reply_to: Value, is_topic: bool, headers: &mut Headers) -> Option<ShortStr> {
+    match reply_to.text().and_then(|it| Address::parse(it, is_topic).ok()) {
         Some(Address::Queue { name, .. }) => Some(name),
         Some(Address::Exchange { name, key: Some(key) }) if name == TOPICS => {
             headers.push((REPLY_TOPIC, FieldValue::LongStr(key.into_bytes())));
@@ -119,7 +119,7 @@ impl Sections<'_> {
         let mut headers: Vec<_> = self.origin().map(|origin| (ORIGIN_HEADER, origin)).into_iter().collect();
         let message_id = stored_id(id, MESSAGE_ID, &mut headers);
         let correlation_id = stored_id(correlation, CORRELATION_ID, &mut headers);
-        let reply_to = stored_reply_to(reply_to, &mut headers);
+        let reply_to = stored_reply_to(reply_to, self.replies_to_topic(), &mut headers);
         let app_id = if group.text() == Some("") { None } else { stored_id(group, JMS_GROUP_HEADER, &mut headers) };
         let annotations =
             fields_of(self.annotations).filter(|(name, _)| name.starts_with("x-") && *name != "x-basic-type");

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue};
 use simd_cesu8::mutf8;
 
-use super::fields::{Field, codes, write_sized};
+use super::fields::{Field, codes, take, write_sized};
 
 pub(crate) const MAX_DEPTH: usize = 8;
 
@@ -21,6 +21,8 @@ pub(crate) struct Entry {
     pub value: Option<FieldValue>,
     /// The name and the value as they were sent.
     pub encoded: Bytes,
+    /// False if it has a text that is not in Java's encoding. The C++ client sends whatever bytes its application gives.
+    pub is_java_text: bool,
 }
 
 /// `None` if the map is malformed, or nested too deeply.
@@ -32,15 +34,22 @@ fn read_entries(input: &mut Bytes, depth: usize) -> Option<Vec<Entry>> {
     let count = i32::read(input)?;
     let entry = |_| {
         let mut encoded = input.clone();
-        let (name, value) = (String::read(input)?, read_value(input, depth)?);
+        let mut is_java_text = true;
+        let (name, value) = (String::read(input)?, read_value(input, depth, &mut is_java_text)?);
         encoded.truncate(encoded.len() - input.len());
-        Some(Entry { name, value, encoded })
+        Some(Entry { name, value, encoded, is_java_text })
     };
     (0..count).map(entry).collect()
 }
 
+fn decode_text(encoded: &[u8], is_java_text: &mut bool) -> FieldValue {
+    let text = mutf8::decode_lossy(encoded);
+    *is_java_text &= *mutf8::encode(&text) == *encoded;
+    FieldValue::text(&text)
+}
+
 /// The inner option is that of [`Entry::value`].
-fn read_value(input: &mut Bytes, depth: usize) -> Option<Option<FieldValue>> {
+fn read_value(input: &mut Bytes, depth: usize, is_java_text: &mut bool) -> Option<Option<FieldValue>> {
     Some(match Type::read(input)? {
         Type::Null => Some(FieldValue::Void),
         Type::Boolean => Some(FieldValue::Bool(Field::read(input)?)),
@@ -51,17 +60,22 @@ fn read_value(input: &mut Bytes, depth: usize) -> Option<Option<FieldValue>> {
         Type::Long => Some(FieldValue::I64(Field::read(input)?)),
         Type::Double => Some(f64::read(input)?).filter(|it| it.is_finite()).map(FieldValue::F64),
         Type::Float => Some(f32::read(input)?).filter(|it| it.is_finite()).map(FieldValue::F32),
-        Type::Text => Some(FieldValue::LongStr(String::read(input)?.into())),
-        Type::LongText => Some(FieldValue::text(&mutf8::decode_lossy(&Bytes::read(input)?))),
+        Type::Text => {
+            let size = u16::read(input)?;
+            Some(decode_text(&take(input, size.into())?, is_java_text))
+        }
+        Type::LongText => Some(decode_text(&Bytes::read(input)?, is_java_text)),
         Type::Binary => Some(FieldValue::Octets(Field::read(input)?)),
         Type::Map => {
             let entries = read_entries(input, depth.checked_sub(1)?)?;
+            *is_java_text &= entries.iter().all(|entry| entry.is_java_text);
             let pairs: Option<Vec<_>> = entries.into_iter().map(|it| Some((it.name, it.value?))).collect();
             pairs.and_then(|pairs| FieldTable::from_entries(pairs).ok()).map(FieldValue::Table)
         }
         Type::List => {
             let depth = depth.checked_sub(1)?;
-            let items: Vec<_> = (0..i32::read(input)?).map(|_| read_value(input, depth)).collect::<Option<_>>()?;
+            let items: Vec<_> =
+                (0..i32::read(input)?).map(|_| read_value(input, depth, is_java_text)).collect::<Option<_>>()?;
             let values: Option<Vec<_>> = items.into_iter().collect();
             values.map(|values| FieldValue::Array(FieldArray::from_values(values)))
         }

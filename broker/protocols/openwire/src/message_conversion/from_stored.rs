@@ -1,21 +1,26 @@
 //! Converts a stored message, of any protocol, for an OpenWire consumer.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, JMS_GROUP_HEADER, ORIGIN_HEADER, ShortStr};
 use holdfast_amqp1::codec::{Kind, Value};
 use holdfast_session::adapter::Message;
 
 use super::{
-    CORRELATION_ID, GROUP_SEQUENCE, JMS_TYPE, Origin, REPLY_TOPIC, REQUEUED, TIMESTAMP, USER, body, is_reserved,
+    CORRELATION_ID, GROUP_SEQUENCE, JMS_TYPE, Origin, REPLY_TOPIC, REQUEUED, SENT_AS_UTF8, TIMESTAMP, TextEncodings,
+    USER, body, is_reserved,
 };
 use crate::codec::fields::Field;
-use crate::codec::typed_values::{MapWriter, read_map};
+use crate::codec::typed_values::{Entry, MapWriter, read_map};
 use crate::codec::{BodyKind, Destination, DestinationKind, JmsMessage, MessageId, ProducerId};
 
 const DEFAULT_PRIORITY: u8 = 4;
 const MAX_PRIORITY: u8 = 9;
 /// The `type` of a message whose body consists of AMQP 1.0 sections.
 const AMQP1_BODY: &str = "amqp-1.0";
+/// To find duplicates, the C++ client keeps a bit for each number up to a producer's highest, for each queue.
+const IDS_OF_A_PRODUCER: i64 = 1 << 16;
 
 pub(crate) struct DeliveryContext {
     pub destination: Destination,
@@ -24,13 +29,14 @@ pub(crate) struct DeliveryContext {
     /// The delivery's `broker_sequence`.
     pub number: i64,
     pub redelivered: bool,
+    pub text_encodings: TextEncodings,
 }
 
 /// For a message that has no OpenWire id. It is new for each delivery, so no client takes the message for a duplicate.
 pub(crate) fn generated_id(connection: u64, number: i64) -> MessageId {
-    // Some clients keep a sequence in 31 bits.
-    let producer = ProducerId { connection: Some(format!("ID:{connection:016x}")), session: 0, value: number >> 30 };
-    MessageId { text: None, producer: Some(producer), sequence: number % (1 << 30), broker_sequence: number }
+    let (value, sequence) = (number / IDS_OF_A_PRODUCER, number % IDS_OF_A_PRODUCER);
+    let producer = ProducerId { connection: Some(format!("ID:{connection:016x}")), session: 0, value };
+    MessageId { text: None, producer: Some(producer), sequence, broker_sequence: number }
 }
 
 pub(crate) fn from_stored(stored: &Message, context: DeliveryContext) -> JmsMessage {
@@ -48,24 +54,31 @@ pub(crate) fn from_stored(stored: &Message, context: DeliveryContext) -> JmsMess
         reply_to: view.reply_to.as_ref().and_then(|it| Destination::checked(DestinationKind::Queue, it.as_str())),
         ..JmsMessage::default()
     };
-    let mut properties = read_headers(&headers, context.redelivered, &mut message);
-    let origin = if let Some(FieldValue::Octets(bytes)) = headers.get(ORIGIN_HEADER) { bytes } else { Bytes::new() };
-    if let Some(origin) = Origin::read(&mut origin.clone()).filter(|it| it.fits(&view)) {
-        read_map(origin.properties.as_ref()).iter().flatten().for_each(|entry| properties.add_unchanged(entry));
+    let encoded = if let Some(FieldValue::Octets(bytes)) = headers.get(ORIGIN_HEADER) { bytes } else { Bytes::new() };
+    let mut after_origin = encoded.clone();
+    let origin = Origin::read(&mut after_origin).filter(|it| it.fits(&view));
+    let as_sent = origin.as_ref().and_then(|it| read_map(it.properties.as_ref())).unwrap_or_default();
+    let properties = read_headers(&headers, &as_sent, context.redelivered, &mut message);
+    if let Some(origin) = origin {
         origin.restore(&view, &stored.body, context.number, &mut message);
+        let keeps_utf8 = after_origin.starts_with(&[SENT_AS_UTF8]) && context.text_encodings == TextEncodings::Any;
+        if keeps_utf8 && message.kind == BodyKind::Text {
+            message.content = Some(body::text_content(&stored.body));
+        }
     } else {
         message.id =
             Some(MessageId { text: text(&view.message_id), ..generated_id(context.connection, context.number) });
-        convert_foreign(&view, &stored.body, &origin, &mut message);
+        convert_foreign(&view, &stored.body, &encoded, &mut message);
     }
     message.producer = message.id.as_ref().and_then(|id| id.producer.clone());
     message.properties = properties.finish();
     message
 }
 
-/// Sets the fields that are stored as headers, and returns the other headers as properties.
-fn read_headers(headers: &FieldTable, redelivered: bool, message: &mut JmsMessage) -> MapWriter {
+/// Sets the fields that are stored as headers, and returns the other headers as properties, together with `as_sent`.
+fn read_headers(headers: &FieldTable, as_sent: &[Entry], redelivered: bool, message: &mut JmsMessage) -> MapWriter {
     let mut properties = MapWriter::default();
+    let replaced: BTreeSet<_> = as_sent.iter().map(|entry| entry.name.as_str()).collect();
     if redelivered {
         properties.add(REQUEUED, &FieldValue::Bool(true));
     }
@@ -85,9 +98,11 @@ fn read_headers(headers: &FieldTable, redelivered: bool, message: &mut JmsMessag
             "x-first-death-reason" => properties.add("dlqDeliveryFailureCause", &value),
             // These are annotations of Qpid JMS, not properties of its application.
             name if is_reserved(name) || [USER, REQUEUED].contains(&name) || name.starts_with("x-opt-jms-") => {}
+            name if replaced.contains(name) => {}
             name => properties.add(name, &value),
         }
     }
+    as_sent.iter().for_each(|entry| properties.add_unchanged(entry));
     properties
 }
 
@@ -123,7 +138,10 @@ fn convert_foreign(view: &BasicProperties, body: &Bytes, mut origin: &[u8], mess
     (message.kind, message.content) = (kind, Some(content));
     let mut sections = std::iter::from_fn(|| Value::take(&mut origin));
     if let Some(properties) = sections.find(|section| section.kind() == Some(Kind::Properties)) {
-        let [_, _, _, subject, .., group, sequence] = properties.fields::<12>();
+        let [_, _, _, subject, .., expires, created, group, sequence] = properties.fields::<12>();
+        message.timestamp_ms = created.timestamp().unwrap_or(message.timestamp_ms);
+        // A dead letter has lost its TTL, and the client must not drop it.
+        message.expires_at_ms = expires.timestamp().filter(|_| view.expiration.is_some()).unwrap_or(0);
         message.jms_type = subject.text().map(str::to_owned).or(message.jms_type.take());
         message.group = group.text().map(str::to_owned).or(message.group.take());
         message.group_sequence = sequence.uint().map_or(message.group_sequence, u32::cast_signed);

@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::codec::fields::{Field, structures};
 use crate::codec::{BodyKind, Destination, MessageId};
+pub(crate) use body::TextEncodings;
 pub(crate) use compression::Inflater;
 pub(crate) use from_stored::{DeliveryContext, from_stored, generated_id};
 pub(crate) use to_stored::to_stored;
@@ -27,10 +28,12 @@ const CORRELATION_ID: &str = "x-correlation-id";
 const JMS_TYPE: &str = "JMSType";
 /// As in MQTT and AMQP 1.0.
 const REPLY_TOPIC: &str = "x-reply-to-topic";
+/// Follows the origin of a text that was not sent in Java's encoding.
+const SENT_AS_UTF8: u8 = 1;
 
 structures! {
     /// The value of [`holdfast_amqp_codec::ORIGIN_HEADER`]. That of an AMQP 1.0 message begins with 0 instead.
-    /// It is stored, so another layout needs another code.
+    /// It is stored, so another layout needs another code. The AMQP 1.0 adapter reads it too. [`SENT_AS_UTF8`] may follow.
     Origin = 1 {
         kind: BodyKind,
         has_body: bool,
@@ -38,7 +41,7 @@ structures! {
         destination: Option<Destination>,
         reply_to: Option<Destination>,
         expires_at_ms: i64,
-        /// A map of those that are no headers.
+        /// A map of those that are no headers, or that their headers do not give again byte for byte.
         properties: Option<Bytes>,
     }
 }

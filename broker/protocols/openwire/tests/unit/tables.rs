@@ -98,6 +98,16 @@ fn ack(ack: Ack) -> Act {
     client(Command::Ack(ack.into()))
 }
 
+fn pull(timeout_ms: i64) -> Act {
+    client(Command::Pull(Pull { consumer: Some(Default::default()), timeout_ms, ..Default::default() }))
+}
+
+fn failed_over() -> Engine {
+    let mut engine = negotiated();
+    engine.run(login("pw", true));
+    engine
+}
+
 fn transaction() -> Option<TransactionId> {
     Some(TransactionId::Local(LocalTransactionId::default()))
 }
@@ -119,7 +129,7 @@ fn a_wrong_beginning_ends_the_connection() {
     Engine::new(OpenWire::default(), read).play([(Client("GET / HTTP/1.1".into()), "lost", "")]);
     negotiated().play([(send(message()), "lost", "async JMSException")]);
     negotiated().play([(login("wrong", false), "login ann; lost", "SecurityException")]);
-    negotiated().play([(login("wrong", true), "login ann; lost", "async SecurityException")]);
+    negotiated().play([(login("wrong", true), "login ann; lost", "SecurityException; async SecurityException")]);
 }
 
 fn negotiated_with_inactivity(duration_ms: i64) -> Engine {
@@ -230,9 +240,6 @@ fn a_range_from_before_a_failover_skips_messages_that_came_between() {
 
 #[test]
 fn each_pull_gets_one_dispatch() {
-    let pull = |timeout_ms| {
-        client(Command::Pull(Pull { consumer: Some(Default::default()), timeout_ms, ..Default::default() }))
-    };
     with_deliveries(0).play([
         (pull(-1), "credit 1 drain", ""),
         (Deliver("k"), "", "message"),
@@ -241,6 +248,132 @@ fn each_pull_gets_one_dispatch() {
         (Drained, "", "no message"),
         (pull(0), "credit 2", ""),
     ]);
+}
+
+#[test]
+fn a_pull_stays_open_if_the_client_hides_its_message_as_a_duplicate() {
+    let poison = |number, cause: &str| {
+        let poison_cause = Some(Exception { class: None, text: Some(cause.into()) });
+        ack(Ack { poison_cause, ..range(AckKind::Poison, number, number) })
+    };
+    let mut engine = with_deliveries(0);
+    engine.play([
+        (pull(3000), "credit 1", ""),
+        (Deliver("k"), "", "message"),
+        (poison(1, "Suppressing duplicate delivery on connection, consumer c"), "Reject 0-0; credit 2", ""),
+        (Deliver("k"), "", "message"),
+        (ack(Ack { first: None, ..range(AckKind::Delivered, 2, 2) }), "credit 3", ""),
+    ]);
+    engine.connection.handle_timeout(3_000_000);
+    engine.play([
+        (Client(Vec::new()), "credit 3 drain", ""),
+        (Drained, "", "no message"),
+        (pull(0), "credit 3", ""),
+        (Deliver("k"), "", "message"),
+        (poison(3, "Delivery[7] exceeds redelivery policy limit"), "Reject 2-2", ""),
+    ]);
+}
+
+#[test]
+fn a_commit_right_behind_a_replay_fails_if_its_acknowledgements_may_be_lost() {
+    let step = |id, step| {
+        client(Command::Transaction(TransactionInfo {
+            header: Header::request(id),
+            id: transaction(),
+            step,
+            connection: None,
+        }))
+    };
+    let rolled_back = "TransactionRolledBackException";
+    // The transaction begins with the command 10, and 11 is its send.
+    for (has_consumer, has_send, commit, after_s, wanted) in [
+        (true, false, 12, 0, rolled_back),
+        (true, true, 13, 0, rolled_back),
+        (true, true, 12, 0, "ok"),
+        (false, true, 13, 0, "ok"),
+        (true, true, 13, 6, "ok"),
+    ] {
+        let mut engine = failed_over();
+        if has_consumer {
+            engine.run(consume("q", 0));
+        }
+        engine.run(step(10, TransactionStep::Begin));
+        if has_send {
+            engine.run(send(JmsMessage { header: Header::request(11), transaction: transaction(), ..message() }));
+        }
+        engine.connection.handle_timeout(after_s * 1_000_000);
+        engine.run(step(commit, TransactionStep::Commit));
+        assert_eq!(read(&engine.output), [wanted], "{has_consumer} {has_send} {commit} {after_s}");
+    }
+}
+
+#[test]
+fn a_client_that_keeps_a_message_of_its_last_connection_in_its_ranges_must_reconnect() {
+    let old = Some(MessageId { broker_sequence: -1, ..generated_id(9, 1) });
+    let stale = Ack { header: REQUEST, first: old.clone(), last: old.clone(), ..range(AckKind::Consumed, 1, 1) };
+    let mut engine = failed_over();
+    engine.run(consume("q", 1));
+    engine.play([
+        (ack(stale), "", "JMSException"),
+        (Deliver("k"), "", "message"),
+        (ack(Ack { header: REQUEST, first: old, count: 2, ..range(AckKind::Consumed, 1, 1) }), "lost", "JMSException"),
+    ]);
+}
+
+#[test]
+fn a_reply_to_a_deleted_temporary_queue_fails_without_its_transaction() {
+    let destination = Some(Destination::new(DestinationKind::TemporaryQueue, "ID:gone:1"));
+    let reply = JmsMessage { header: Header::default(), transaction: transaction(), destination, ..message() };
+    with_deliveries(1).play([
+        (transact(TransactionStep::Begin), "", "ok"),
+        (send(reply), "check ''", "async InvalidDestinationException"),
+        (ack(Ack { transaction: transaction(), ..range(AckKind::Consumed, 1, 1) }), "credit 2", ""),
+        (transact(TransactionStep::Commit), "Ack 0-0; sync", "ok"),
+    ]);
+}
+
+#[test]
+fn texts_that_are_not_in_javas_encoding_arrive_as_they_were_sent() {
+    let sized = |text: &[u8]| Bytes::from([&(text.len() as u32).to_be_bytes(), text].concat());
+    let (in_utf8, in_java): (&[u8], &[u8]) = (b"\xf0\x9f\x98\x80\0", b"\xed\xa0\xbd\xed\xb8\x80\xc0\x80");
+    let (in_latin1, in_both): (&[u8], &[u8]) = (b"gr\xfc\xdf", &[in_utf8, in_java].concat());
+    for (platform, sent, body) in [
+        ("C++", in_utf8, in_utf8),
+        ("C++", in_java, in_java),
+        ("C++", in_latin1, in_latin1),
+        ("C++", in_both, in_both),
+        ("Java", in_utf8, in_java),
+    ] {
+        let mut options = MapWriter::default();
+        options.add("PlatformDetails", &FieldValue::text(platform));
+        let mut engine = Engine::new(OpenWire::default(), read);
+        engine
+            .run(client(Command::WireFormat(WireFormatInfo { options: options.finish(), ..WireFormatInfo::plain() })));
+        engine.run(login("pw", false));
+        engine.run(consume("q", 1));
+        let properties = Some(Bytes::from([&b"\0\0\0\x01\0\x01p\x09\0"[..], &[sent.len() as u8], sent].concat()));
+        let content = Some(sized(sent));
+        engine.run(send(JmsMessage { kind: BodyKind::Text, content, properties: properties.clone(), ..message() }));
+        engine.run(Echo);
+        let Command::Dispatch(Dispatch { message: Some(got), .. }) = commands(&engine.output).remove(0) else {
+            panic!()
+        };
+        assert_eq!((got.content, got.properties), (Some(sized(body)), properties), "{platform} {sent:x?}");
+    }
+}
+
+#[test]
+fn generated_ids_have_small_numbers_and_never_repeat() {
+    let first = 1_800_000_000_000 << 16 | 1 << 29;
+    let ids = (first..first + 140_000).map(|number| generated_id(7, number));
+    let ids: std::collections::BTreeSet<_> = ids.map(|id| (id.sequence, id.producer.unwrap().value)).collect();
+    assert_eq!((ids.len(), ids.last().unwrap().0), (140_000, 65_535));
+}
+
+#[test]
+fn lists_show_a_consumers_prefetch() {
+    let engine = with_deliveries(7);
+    assert_eq!(engine.connection.view_channel(engine.consumer.unwrap().0).unwrap().consumers[0].prefetch, 7);
 }
 
 #[test]
@@ -274,9 +407,7 @@ fn a_commit_stores_before_it_acknowledges_and_a_failed_send_rolls_it_back() {
 
 #[test]
 fn a_replayed_consumer_that_is_refused_is_closed() {
-    let mut engine = negotiated();
-    engine.run(login("pw", true));
-    engine.play([(
+    failed_over().play([(
         consume("denied", 1),
         "ensure denied",
         "ConsumerControl; async SecurityException; SecurityException",

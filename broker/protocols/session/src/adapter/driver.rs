@@ -83,7 +83,9 @@ impl Driver {
         }
         // No other protocol responds to the broker's close.
         if let Phase::Closing { .. } = connection.phase {
-            connection.phase = Phase::Closed;
+            let deadline_us = self.adapter.earliest_close_us();
+            connection.phase = if self.now_us < deadline_us { Phase::Closing { deadline_us } } else { Phase::Closed };
+            self.input.clear();
         }
         if self.input.is_empty() || connection.is_closed() {
             self.input = BytesMut::new();

@@ -89,6 +89,21 @@ pub trait ProtocolAdapter: std::fmt::Debug + Send {
         None
     }
 
+    /// The id that the client keeps through failovers, if its protocol has [`temporary_queues`].
+    fn connection_id(&self) -> Option<&str> {
+        None
+    }
+
+    /// The prefetch that lists show for a channel's consumers, if the adapter turns it into credit.
+    fn prefetch(&self, _channel: u16) -> Option<u16> {
+        None
+    }
+
+    /// After an error, the socket stays open until this time, because the client could miss an earlier end.
+    fn earliest_close_us(&self) -> u64 {
+        0
+    }
+
     /// Whether it has stopped a blocked client's publishes by itself, so that the socket can still be read.
     fn restrains_publishers(&self) -> bool {
         false

@@ -78,6 +78,10 @@ impl Destination {
             Kind::Queue if name.split('.').any(is_wildcard) && destination.virtual_topic().is_none() => {
                 unsupported(format!("wildcard queues are not supported: list the queues, as in 'a,b', not '{name}'"))
             }
+            _ if name == "ActiveMQ.Scheduler.Management" => unsupported(format!(
+                "{name} is not supported: browse, delete or purge scheduled messages in the queue \
+                 amq.delayed.amq.scheduled, with the console or the management API"
+            )),
             Kind::Topic if name.starts_with("ActiveMQ.Advisory.") => {
                 unsupported(format!("advisory topics are not supported: use the management API, not '{name}'"))
             }
@@ -182,6 +186,7 @@ mod tests {
             ("Consumer.*.VirtualTopic.x", "wildcard"),
             ("a,temp-queue://b", "temporary"),
             ("topic://ActiveMQ.Advisory.Queue", "advisory"),
+            ("topic://ActiveMQ.Scheduler.Management", "amq.delayed.amq.scheduled"),
             ("a?consumer.exclusive=yes", "consumer.exclusive=yes"),
             ("a?consumer.selector=x", "consumer.selector"),
         ] {

@@ -27,6 +27,8 @@ pub enum JmsCall {
     EnsureScheduler,
     /// Fails with 405 if another connection has the id.
     ClaimClientId(ClientIdClaim),
+    /// Ends once another connection can claim this one's id.
+    ReleaseClientId,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

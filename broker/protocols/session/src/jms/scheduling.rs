@@ -15,6 +15,8 @@ enum Meaning {
     Delay,
     /// In milliseconds since 1970.
     Time,
+    /// Between repeats. As in ActiveMQ, a message without another delay waits for one period.
+    Period,
     Repeats,
 }
 
@@ -24,8 +26,9 @@ fn meaning_of(name: &str) -> Option<Meaning> {
         "AMQ_SCHEDULED_TIME" | "_AMQ_SCHED_DELIVERY" | "x-opt-delivery-time" | "x-opt-scheduled-enqueue-time" => {
             Some(Meaning::Time)
         }
-        "AMQ_SCHEDULED_PERIOD" | "AMQ_SCHEDULED_REPEAT" | "AMQ_SCHEDULED_CRON" => Some(Meaning::Repeats),
-        "x-opt-delivery-period" | "x-opt-delivery-repeat" | "x-opt-delivery-cron" => Some(Meaning::Repeats),
+        "AMQ_SCHEDULED_PERIOD" | "x-opt-delivery-period" => Some(Meaning::Period),
+        "AMQ_SCHEDULED_REPEAT" | "AMQ_SCHEDULED_CRON" => Some(Meaning::Repeats),
+        "x-opt-delivery-repeat" | "x-opt-delivery-cron" => Some(Meaning::Repeats),
         _ => None,
     }
 }
@@ -37,7 +40,7 @@ pub fn is_scheduling(name: &str) -> bool {
 
 /// Consumers do not get such a property, since a message that they forward would be delayed again.
 pub fn is_delay(name: &str) -> bool {
-    meaning_of(name) == Some(Meaning::Delay)
+    matches!(meaning_of(name), Some(Meaning::Delay | Meaning::Period))
 }
 
 fn milliseconds(value: &FieldValue) -> Option<i64> {
@@ -51,7 +54,7 @@ fn milliseconds(value: &FieldValue) -> Option<i64> {
 }
 
 fn delay_ms(headers: &FieldTable, now_ms: i64) -> Result<i64, Refusal> {
-    let mut longest = 0;
+    let (mut longest, mut period) = (0, 0);
     for (name, value) in headers.iter() {
         let Some(meaning) = meaning_of(name.as_str()) else { continue };
         longest = longest.max(match (meaning, milliseconds(&value)) {
@@ -61,11 +64,15 @@ fn delay_ms(headers: &FieldTable, now_ms: i64) -> Result<i64, Refusal> {
                 return Err(Refusal::new(ReplyCode::NotImplemented, text));
             }
             (Meaning::Delay, Some(delay @ 1..)) => delay,
+            (Meaning::Period, Some(given @ 1..)) => {
+                period = given;
+                continue;
+            }
             (Meaning::Time, Some(time)) => time.saturating_sub(now_ms),
             _ => return Err(invalid(format!("{name} must be a number of milliseconds, and not negative"))),
         });
     }
-    Ok(longest)
+    Ok(if longest > 0 { longest } else { period })
 }
 
 /// Marks a message whose headers ask for a later delivery, and returns whether they do.
@@ -100,6 +107,8 @@ mod tests {
             ("x-opt-delivery-time", FieldValue::I64(5300), Some(300)),
             ("x-opt-delivery-time", FieldValue::I64(i64::MIN), Some(0)),
             ("x-opt-scheduled-enqueue-time", FieldValue::Timestamp(6), Some(1999)),
+            ("AMQ_SCHEDULED_PERIOD", FieldValue::I64(700), Some(700)),
+            ("AMQ_SCHEDULED_PERIOD", FieldValue::I64(-1), None),
             ("AMQ_SCHEDULED_REPEAT", FieldValue::I32(0), Some(0)),
             ("AMQ_SCHEDULED_REPEAT", FieldValue::I32(2), None),
             ("AMQ_SCHEDULED_CRON", FieldValue::text("0 * * * *"), None),
@@ -107,5 +116,7 @@ mod tests {
             let headers = FieldTable::from_entries([(name, value)]).unwrap();
             assert_eq!(delay_ms(&headers, 5000).ok(), wanted, "{headers:?}");
         }
+        let both = [("AMQ_SCHEDULED_DELAY", FieldValue::I64(20)), ("AMQ_SCHEDULED_PERIOD", FieldValue::I64(700))];
+        assert_eq!(delay_ms(&FieldTable::from_entries(both).unwrap(), 5000).ok(), Some(20));
     }
 }

@@ -16,6 +16,7 @@ use super::placement::member_selection::{self, ChosenMembers, Load};
 use super::placement::replication_factor::check_min_in_sync;
 use super::protocols::kafka_topic_settings::TopicSettings;
 use super::protocols::mqtt_sessions::MqttSessions;
+use super::protocols::temporary_destinations::FormerOwners;
 use super::record_types::{
     ClusterInfo, ExchangeInfo, MemberInfo, Owner, Placement, QueueInfo, RaftGroupMetadata, UserInfo, Vhost,
 };
@@ -75,6 +76,8 @@ const SNAPSHOT_WITH_OFFSET_GAPS: u8 = 18;
 const SNAPSHOT_WITH_COMPATIBILITY: u8 = 19;
 /// The snapshot format that adds [`KafkaAccess`]. It is only written if that has something.
 const SNAPSHOT_WITH_ACLS: u8 = 20;
+/// The snapshot format that adds [`FormerOwners`]. It is only written if there are any.
+const SNAPSHOT_WITH_FORMER_OWNERS: u8 = 21;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -110,6 +113,7 @@ pub struct MetaMachine {
     pub(super) tenants: Tenants,
     pub(super) kafka_access: KafkaAccess,
     pub(super) mqtt: MqttSessions,
+    pub(super) former_owners: FormerOwners,
     pub(super) accounts: Accounts,
     /// Global parameters by name. The values are JSON texts.
     pub(super) global_parameters: BTreeMap<String, String>,
@@ -398,6 +402,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if !self.former_owners.is_empty() => SNAPSHOT_WITH_FORMER_OWNERS,
             true if self.kafka_access != KafkaAccess::default() => SNAPSHOT_WITH_ACLS,
             true if self.compatibility != CompatibilityRecord::default() => SNAPSHOT_WITH_COMPATIBILITY,
             true if !self.deleted_streams.is_empty() || !self.offset_gaps.is_empty() => SNAPSHOT_WITH_OFFSET_GAPS,
@@ -474,11 +479,14 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_ACLS {
                 self.kafka_access.encode(out);
             }
+            if format >= SNAPSHOT_WITH_FORMER_OWNERS {
+                self.former_owners.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_ACLS, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_FORMER_OWNERS, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { outgrown, ..MetaMachine::decode_state(version, input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -534,6 +542,9 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_ACLS {
                 machine.kafka_access = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_FORMER_OWNERS {
+                machine.former_owners = Codec::decode(input)?;
             }
             Ok(machine)
         })

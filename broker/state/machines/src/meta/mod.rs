@@ -72,7 +72,7 @@ pub use placement::replication_factor::MAX_REPLICAS;
 pub use protocols::kafka_topic_settings::{
     EXISTS, KAFKA_REPLICAS, KAFKA_TOPIC, MAX_SHOWN_REPLICAS, TopicCommand, TopicDefault, TopicSettings,
 };
-pub use protocols::mqtt_sessions;
+pub use protocols::{mqtt_sessions, temporary_destinations};
 pub use record_types::{
     ClusterInfo, ExchangeInfo, ExchangeKind, MemberInfo, MemberLifecycle, Owner, Placement, QueueInfo,
     RaftGroupMetadata, Target, UserInfo, Vhost,

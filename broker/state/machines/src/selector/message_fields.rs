@@ -105,6 +105,7 @@ impl MessageFields {
             "JMSExpiration" => self.original(Field::ExpiryTime).or(Some(Value::Integer(self.due_ms().unwrap_or(0)))),
             "JMSRedelivered" => Some(Value::Bool(self.delivery_count > 0)),
             "JMSXDeliveryCount" => Some(Value::Integer(i64::from(self.delivery_count) + 1)),
+            "dlqDeliveryFailureCause" => self.header("x-first-death-reason"),
             "JMSXUserID" => text(&stored.user_id),
             JMS_GROUP_HEADER => self.original(Field::GroupId),
             GROUP_SEQUENCE => self.original(Field::GroupSequence).or(Some(Value::Integer(0))),

@@ -47,5 +47,6 @@ mod stream_model;
 mod stream_restore_cases;
 mod stream_transaction_cases;
 mod support;
+mod temporary_destination_cases;
 mod tracing_cases;
 mod version_cases;

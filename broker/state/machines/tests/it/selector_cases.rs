@@ -19,6 +19,7 @@ fn sample() -> Properties {
         ("void", FieldValue::Void),
         ("table", FieldValue::Table(FieldTable::default())),
         ("x-größe", FieldValue::text("ß")),
+        ("x-first-death-reason", FieldValue::text("expired")),
     ];
     let short = |text| Some(ShortStr::from_static(text));
     let (message_id, correlation_id, kind, expiration) = (short("ID:1"), short("c"), short("t"), short("5"));
@@ -49,7 +50,8 @@ fn true_conditions() {
          n NOT BETWEEN 8 AND absent; absent IS NULL; void is null; N IS NULL; table IS NOT NULL; absent = NULL; n <> NULL;
          yes; yes = true; (n = 7) = yes; absent OR yes; yes OR yes AND FALSE; NOT n = 8; \"x-größe\" LIKE '_';
          n /* seven */ = -- really\n 7; JMSMessageID = 'ID:1'; JMSCorrelationID = 'c'; JMSType = 't'; JMSPriority = 4;
-         JMSDeliveryMode = 'NON_PERSISTENT'; JMSTimestamp = 2000; JMSExpiration = 2005; JMSXDeliveryCount = 1",
+         JMSDeliveryMode = 'NON_PERSISTENT'; JMSTimestamp = 2000; JMSExpiration = 2005; JMSXDeliveryCount = 1;
+         dlqDeliveryFailureCause = 'expired'",
     );
 }
 

@@ -192,7 +192,7 @@ public class Jms extends Expect {
 
     static void refusals() {
         var queue = main.createQueue("from");
-        fails("AMQ_SCHEDULED_PERIOD", () -> main.createProducer().setProperty("AMQ_SCHEDULED_PERIOD", 1000L).send(queue, "x"));
+        fails("AMQ_SCHEDULED_REPEAT", () -> main.createProducer().setProperty("AMQ_SCHEDULED_REPEAT", 1000L).send(queue, "x"));
         fails("32 KiB", () -> main.createProducer().setProperty("large", "x".repeat(40_000)).send(queue, "x"));
         fails("percent-encoded", () -> send(main.createQueue("/jms/x"), "x"));
         send(main.createQueue("queue:///jms/x"), "x");

@@ -47,6 +47,8 @@ struct Claim {
     waits_until: Option<Instant>,
     /// A command is on its way to the metadata.
     is_asking: bool,
+    /// The client gives the id up, and its call waits for that.
+    is_released: bool,
 }
 
 #[derive(Default)]
@@ -108,6 +110,11 @@ impl Claim {
         // A client that has given up on this connection may hold the id through its next one.
         let is_present = !client.session.has_hung_up();
         match (self.holder(client, cluster), self.waits_until) {
+            (Holder::Own(queue), _) if self.is_released => self.ask(conn, MetaCommand::DeleteQueue { queue }, cluster),
+            _ if self.is_released => {
+                connections.reply(conn, self.channel, Reply::Done, cx);
+                return false;
+            }
             (Holder::Own(_), Some(_)) => {
                 self.waits_until = None;
                 connections.reply(conn, self.channel, Reply::Done, cx);
@@ -152,11 +159,26 @@ impl ClientIds {
             client.has_exclusive_queues = true;
         }
         let wait = if asked.instance.is_some() { RELEASE_WITHIN } else { SILENT_AFTER + 2 * RELEASE_WITHIN };
-        let mut claim = Claim { asked, channel, waits_until: Some(cx.now + wait), is_asking: false };
+        let mut claim =
+            Claim { asked, channel, waits_until: Some(cx.now + wait), is_asking: false, is_released: false };
         if claim.advance(conn, connections, cluster, cx) {
             self.claims.insert(conn, claim);
         }
         Ok(())
+    }
+
+    pub(in crate::clients) fn release(
+        &mut self,
+        ClientChannel { conn, channel }: ClientChannel,
+        connections: &mut Connections,
+        cluster: &mut Cluster,
+        cx: &Cx,
+    ) {
+        let Some(claim) = self.claims.remove(&conn) else { return connections.reply(conn, channel, Reply::Done, cx) };
+        let mut claim = Claim { channel, is_released: true, ..claim };
+        if claim.advance(conn, connections, cluster, cx) {
+            self.claims.insert(conn, claim);
+        }
     }
 
     pub(in crate::clients) fn answered(

@@ -63,7 +63,8 @@ pub(super) fn needed_change(call: &JmsCall, vhost: &str, meta: &MetaMachine) -> 
         JmsCall::CheckBinding { .. }
         | JmsCall::UseDefaultDlq(_)
         | JmsCall::EnsureScheduler
-        | JmsCall::ClaimClientId(_) => None,
+        | JmsCall::ClaimClientId(_)
+        | JmsCall::ReleaseClientId => None,
     }
 }
 
@@ -80,7 +81,10 @@ pub(in crate::clients) fn permitted_command(
         }
         JmsCall::UseDefaultDlq(queue) => default_dlq::command(queue.as_str(), gate),
         JmsCall::EnsureScheduler => scheduler::declaration(gate, cluster),
-        JmsCall::EnsureBound { .. } | JmsCall::DeleteIfChanged { .. } | JmsCall::ClaimClientId(_) => None,
+        JmsCall::EnsureBound { .. }
+        | JmsCall::DeleteIfChanged { .. }
+        | JmsCall::ClaimClientId(_)
+        | JmsCall::ReleaseClientId => None,
     })
 }
 

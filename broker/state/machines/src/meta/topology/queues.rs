@@ -148,6 +148,7 @@ impl MetaMachine {
             let text = format!("queue name '{}' contains reserved prefix 'amq.*'", asked.name);
             return Err(Refusal { code: 403, text });
         }
+        self.check_not_reserved(&asked)?;
         check_arguments(&asked, self)?;
         if asked.is_stream() {
             self.check_not_locked(&asked.vhost, &asked.name)?;
@@ -268,6 +269,7 @@ impl MetaMachine {
     pub(in crate::meta) fn drop_queue(&mut self, id: QueueId, changes: &mut Vec<Change>) {
         let Some(queue) = self.queues.remove(&id) else { return };
         self.remember_if_stream(id, &queue);
+        self.remember_if_temporary(id, &queue);
         self.offset_gaps.queue_deleted(id);
         self.transients.remove(id, &queue);
         self.topic_settings.remove(&id);
