@@ -37,6 +37,7 @@ use crate::cluster::member_identity::{Identity, IdentityError, MemberUuid};
 use crate::cluster::membership::configured_compatibility::CompatibilityRecorder;
 use crate::cluster::membership::local_identity::AfterIdentity;
 use crate::cluster::metadata::freshness_leases::LEASE;
+use crate::cluster::metadata::peer_leases;
 use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cluster::replicas::workers::WorkerPool;
 use crate::cx::config::MemberConfig;
@@ -170,6 +171,7 @@ impl Member {
         let stood_still = now.since(self.cx.now) >= LEASE;
         self.cx.now = self.cx.now.max(now);
         (self.cx.wall_ms, self.cx.wall_read) = (wall_ms, now);
+        self.leaders.follow_lease(&self.cluster, &self.cx);
         if stood_still {
             self.clients.commands.requeue_held(&mut self.clients.connections, &mut self.cluster);
         }
@@ -278,6 +280,7 @@ impl Member {
     /// Ends a round of inputs: proposes one entry for each group with new commands, and sends one frame to each peer.
     pub fn flush(&mut self, now: Instant) {
         self.cx.now = self.cx.now.max(now);
+        self.leaders.follow_lease(&self.cluster, &self.cx);
         for input in self.clients.logins.admission.begin_round(&mut self.cx) {
             self.dispatch(input);
         }
@@ -347,6 +350,7 @@ impl Member {
     pub fn tick(&mut self, now: Instant, wall_ms: u64) {
         self.cx.now = self.cx.now.max(now);
         (self.cx.wall_ms, self.cx.wall_read) = (wall_ms, now);
+        self.leaders.follow_lease(&self.cluster, &self.cx);
         if let Some(host) = self.cluster.replicas.hosts_mut() {
             host.tick(&self.cluster.network.peers.stalled(), self.cx.now);
         }
@@ -376,6 +380,7 @@ impl Member {
             self.cluster.ask_for_lease(&mut self.cx);
             self.take_to_self();
             self.cluster.tick_leases(&mut self.cx);
+            peer_leases::tick(&mut self.cluster, &mut self.cx);
             self.take_to_self();
             self.reconcile_links();
             self.shovels.tick_backpressure(&self.cx);

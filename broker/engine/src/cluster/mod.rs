@@ -55,6 +55,7 @@ use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::membership::readiness::Readiness;
 use crate::cluster::metadata::freshness::Freshness;
 use crate::cluster::metadata::leader_leases_and_replies::MetaLeader;
+use crate::cluster::metadata::peer_leases::PeerLeases;
 use crate::cluster::metadata::repeated_declarations::ReadBudget;
 use crate::cluster::metadata::requests::MetadataRequests;
 use crate::cluster::network::Network;
@@ -81,6 +82,7 @@ pub(crate) struct Cluster {
     pub(crate) leaders: KnownLeaders,
     pub(crate) diverged: DivergedReplicas,
     pub(crate) freshness: Freshness,
+    pub(crate) peer_leases: PeerLeases,
     pub(crate) meta_leader: MetaLeader,
     pub(crate) metadata_requests: MetadataRequests,
     pub(crate) read_budget: ReadBudget,
@@ -109,6 +111,7 @@ impl Cluster {
             leaders: KnownLeaders::default(),
             diverged: DivergedReplicas::default(),
             freshness: Freshness::new(boot),
+            peer_leases: PeerLeases::default(),
             meta_leader: MetaLeader::new(boot),
             metadata_requests: MetadataRequests::default(),
             read_budget: ReadBudget::default(),

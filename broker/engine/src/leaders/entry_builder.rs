@@ -51,6 +51,12 @@ impl CommandKinds {
 }
 
 impl PendingEntry {
+    pub(super) fn of(batch: Batch<QueueCommand>) -> Self {
+        let mut entry = Self::default();
+        entry.push(batch);
+        entry
+    }
+
     pub(super) fn push(&mut self, batch: Batch<QueueCommand>) {
         batch.commands.iter().for_each(|command| self.kinds.add(command));
         self.bytes += batch.estimated_bytes();

@@ -11,6 +11,7 @@
 //! | `proposal_linger`, `cross_queue_batching` | entries that wait for more commands |
 //! | `queue_reconciler` | keeps a group's queues and version in line with the metadata |
 //! | `pending_settings` | the settings that are proposed, and not yet applied |
+//! | `stale_settings` | what a leader does while it may have missed a policy |
 //! | `chosen_offset_gap` | applies the gap in offsets that a user has chosen for a recovery |
 //! | `dead_member_cleanup` | tells the groups, a few at a time, that a boot has ended |
 //! | `announce_and_resend` | tells gateways who leads, and what they have missed |
@@ -62,6 +63,7 @@ mod read_mqtt_retained;
 mod repacking_space;
 mod send_confirms_and_deliveries;
 mod sparse_entry_repacking;
+mod stale_settings;
 mod stats_history;
 mod stream_end_offsets;
 mod stream_entry_merging;
@@ -110,8 +112,10 @@ pub(crate) struct Leaders {
     follower_packs: merge_entries_on_followers::FollowerPacks,
     pub(crate) cleaner: topic_compaction::LogCleaner,
     pub(crate) stream_ends: stream_end_offsets::StreamEnds,
-    /// Groups led here whose version may have to be raised to that of the metadata.
+    /// Groups led here whose version and settings must be checked before they get another command.
     behind: BTreeSet<RaftGroupId>,
+    /// Whether queues get the settings of the metadata, or lenient ones.
+    has_lease: bool,
 
     transient: TransientHost,
 }

@@ -17,6 +17,10 @@ pub(super) struct PendingSettings {
 }
 
 impl PendingSettings {
+    pub(super) fn is_empty(&self) -> bool {
+        self.queues.is_empty() && self.streams.is_empty()
+    }
+
     pub(super) fn record(&mut self, command: &QueueCommand) {
         match *command {
             // A repeated creation changes nothing.

@@ -11,6 +11,7 @@ use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::pending_settings::ExpectedQueues;
+use crate::leaders::stale_settings::queues_to_loosen;
 
 /// The most groups that are brought in line with the metadata in one tick. A member may lead thousands of idle groups,
 /// and must not wake all of them at once.
@@ -51,6 +52,9 @@ impl Leaders {
             Placement::Transient { owner } if owner.boot == cluster.local.boot() => {
                 let commands = cluster.metadata().map(|meta| commands_to_create(meta, queue)).unwrap_or_default();
                 commands.into_iter().for_each(|command| self.transient_command(command));
+                if !self.has_lease {
+                    self.configure_transient_queues(cluster);
+                }
             }
             Placement::Transient { .. } => {}
         }
@@ -67,7 +71,11 @@ impl Leaders {
     }
 
     /// `None` if the group is not led here.
-    fn expected_queues<'a>(&'a self, group: RaftGroupId, cluster: &'a Cluster) -> Option<ExpectedQueues<'a>> {
+    pub(super) fn expected_queues<'a>(
+        &'a self,
+        group: RaftGroupId,
+        cluster: &'a Cluster,
+    ) -> Option<ExpectedQueues<'a>> {
         let pending = if group == cluster.local.transient_group() {
             &self.transient.pending_settings
         } else {
@@ -77,8 +85,11 @@ impl Leaders {
     }
 
     /// The commands that give a group's queues their settings and limits from the metadata, and its streams their rules.
-    /// They also start the timers of queues whose restore is complete.
+    /// They also start the timers of queues whose restore is complete. Without a lease, they give lenient settings.
     fn queues_to_configure(&self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
+        if !self.has_lease {
+            return self.expected_queues(group, cluster).map(|it| queues_to_loosen(&it, cluster)).unwrap_or_default();
+        }
         let (Some(meta), Some(expected)) = (cluster.metadata(), self.expected_queues(group, cluster)) else {
             return Vec::new();
         };
@@ -107,7 +118,10 @@ impl Leaders {
     pub(super) fn commands_of_new_leader(&self, group: RaftGroupId, cluster: &Cluster) -> Vec<QueueCommand> {
         let mut commands: Vec<QueueCommand> = self.version_to_follow(group, cluster).into_iter().collect();
         commands.extend(self.queues_to_create(group, cluster));
-        commands.extend(self.queues_to_configure(group, cluster));
+        // Idle groups are not woken for lenient settings.
+        if self.has_lease {
+            commands.extend(self.queues_to_configure(group, cluster));
+        }
         commands.extend(self.gaps_to_choose(group, cluster));
         let has_leases = self.queue_machine(group, cluster).is_some_and(|machine| machine.has_leases());
         commands.extend(has_leases.then_some(QueueCommand::RenewLeases));
@@ -122,7 +136,21 @@ impl Leaders {
 
     fn create_missing_queues(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let commands = self.queues_to_create(group, cluster);
+        self.propose_from_metadata(group, commands, cluster, cx);
+    }
+
+    /// Proposes commands with settings from the metadata. Without a lease, lenient ones follow before the next command.
+    pub(super) fn propose_from_metadata(
+        &mut self,
+        group: RaftGroupId,
+        commands: Vec<QueueCommand>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
         self.propose_own(group, commands, cluster, cx);
+        if !self.has_lease && cluster.leaders.leads(group) {
+            self.behind.insert(group);
+        }
     }
 
     /// Called when a gateway has sent a command for a queue that its group does not have. If the queue is in the
@@ -149,8 +177,11 @@ impl Leaders {
         (self.queue_machine(group, cluster)?.version() < version).then_some(QueueCommand::RaiseVersion { version })
     }
 
-    /// Brings the next groups that may be behind in line with the metadata.
+    /// Brings the next groups that may be behind in line with the metadata. Without a lease, idle groups stay idle.
     pub(crate) fn tick_versions(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        if !self.has_lease {
+            return;
+        }
         for _ in 0..FOLLOW_AT_ONCE {
             let Some(&group) = self.behind.first() else { return };
             self.reconcile_if_behind(group, cluster, cx);
@@ -164,7 +195,7 @@ impl Leaders {
         self.send_ended_boots_to(group, cluster, cx);
     }
 
-    fn reconcile_if_behind(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn reconcile_if_behind(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
         if self.behind.remove(&group) {
             let mut commands: Vec<QueueCommand> = self.version_to_follow(group, cluster).into_iter().collect();
             commands.extend(self.queues_to_configure(group, cluster));

@@ -159,6 +159,9 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        if self.awaits_lease(group, &batch, cluster) {
+            return;
+        }
         if cluster.local.transient_group() == group {
             return self.transient_batch(&batch);
         }
@@ -199,9 +202,11 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        if !commands.is_empty()
-            && let Some(leading) = self.leaderships.led.get_mut(&group)
-        {
+        if commands.is_empty() {
+            return;
+        }
+        self.reconcile_if_behind(group, cluster, cx);
+        if let Some(leading) = self.leaderships.led.get_mut(&group) {
             commands.iter().for_each(|command| leading.pending_settings.record(command));
             self.collect(group, Batch { origin: None, commands }, cluster, cx);
         }
@@ -227,6 +232,7 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        self.reconcile_if_behind(group, cluster, cx);
         self.propose_entry(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
         leading.entry().push(Batch { origin: None, commands });
@@ -277,6 +283,7 @@ impl Leaders {
         }
         let stamp = self.stamp(group, cluster, cx);
         let clock = self.clock_for_jump(group, stamp, cluster, cx);
+        let settings = self.settings_before_expiry(group, stamp, cluster);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
         if let Some(mut entry) = leading.entry.take().filter(|entry| !entry.is_empty()) {
             if let Some(clock) = clock {
@@ -288,7 +295,8 @@ impl Leaders {
             }
             let last_fallback_time =
                 self.fallback_clocks.end(group, stamp, cx).map(|last| (PendingEntry::default(), last));
-            for (entry, stamp) in last_fallback_time.into_iter().chain([(entry, stamp)]) {
+            let settings = settings.map(|(batch, early)| (PendingEntry::of(batch), early));
+            for (entry, stamp) in settings.into_iter().chain(last_fallback_time).chain([(entry, stamp)]) {
                 let payload = entry.finish(stamp.to_bits());
                 leading.refused_bytes += payload.len();
                 leading.refused.push_back(payload);
@@ -385,7 +393,10 @@ impl Leaders {
         });
         let deleted: Vec<QueueId> = deleted.collect();
         self.report_rewinds(group, cluster, cx);
-        self.propose_own(group, commands, cluster, cx);
+        if self.has_lease {
+            self.behind.remove(&group);
+        }
+        self.propose_from_metadata(group, commands, cluster, cx);
         for queue in deleted {
             cluster.forget_deleted_queue(queue);
         }
@@ -475,6 +486,7 @@ impl Leaders {
                 let effect = GatewayEffect { effect: QueueEffect::Ended { boot }, content: None, copies: 0 };
                 cluster.network.send(from, PeerMessage::QueueEffect { group, effect }, cx);
             }
+            Ok(_) if self.encoded_awaits_lease(group, batch, cluster) => {}
             Ok(_) if is_transient => self.transient_encoded(batch, cx),
             Ok(None) if group == RaftGroupId::META => return true,
             Ok(_) => self.push_encoded(group, from, batch, cluster, cx),
@@ -567,6 +579,7 @@ impl Leaders {
     pub(crate) fn await_adoption(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
         invariant!(!self.leaderships.is_adopted(group), "a new leader accepts no commands before it adopts its group");
         self.leaderships.unadopted.insert(group);
+        self.behind.insert(group);
         self.sweep_boots_of(group, cluster, cx);
         self.watch_copies(group, cluster, cx);
     }

@@ -270,8 +270,15 @@ impl Leaders {
         let group = cluster.local.transient_group();
         let (entry, stamp) = (std::mem::take(&mut self.transient.entry), self.stamp(group, cluster, cx));
         let last_fallback_time = self.fallback_clocks.end(group, stamp, cx);
-        let mut effects =
-            last_fallback_time.map_or_else(Vec::new, |last| self.transient.apply(EntryBuilder::new(), last));
+        let mut effects = Vec::new();
+        if let Some((batch, early)) = self.settings_before_expiry(group, stamp, cluster) {
+            let mut settings = EntryBuilder::new();
+            settings.push(&batch);
+            effects = self.transient.apply(settings, early);
+        }
+        if let Some(last) = last_fallback_time {
+            effects.extend(self.transient.apply(EntryBuilder::new(), last));
+        }
         effects.extend(self.transient.apply(entry, stamp));
         self.transient.pending_settings = PendingSettings::default();
         for effect in effects {

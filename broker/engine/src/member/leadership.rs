@@ -63,6 +63,7 @@ impl Member {
     /// lack a queue to which a gateway already publishes. They could also lack a new boot, whose sessions would then be
     /// ended.
     pub(super) fn adopt_groups(&mut self) {
+        self.leaders.follow_lease(&self.cluster, &self.cx);
         let Some(groups) = self.leaders.take_unadopted(&self.cluster, &self.cx) else { return };
         for group in groups {
             if self.leaders.adopt(group, &mut self.cluster, &mut self.cx) {

@@ -10,6 +10,7 @@ use crate::clients::consumers::{ConsumerAddress, MissedDeliveries, place_of};
 use crate::clients::publishers::direct_reply_to::ReplyOutcome;
 use crate::cluster::backup_effect_barrier::EndedPause;
 use crate::cluster::metadata::freshness::lease_probe;
+use crate::cluster::metadata::peer_leases::peer_lacks_lease;
 use crate::cluster::network::handshake::Hello;
 use crate::cluster::network::loopback::{AppliedEffect, ToSelf};
 use crate::cluster::network::peer_message::{Frame, PeerMessage};
@@ -167,6 +168,8 @@ impl Member {
             PeerMessage::LeaseGrant { round, commit, fenced } => {
                 self.cluster.freshness.lease_granted(round, commit, fenced)
             }
+            PeerMessage::LacksLease => peer_lacks_lease(from, &mut self.cluster, &mut self.cx),
+            PeerMessage::HasLease => self.cluster.peer_leases.holder_responded(from, self.cx.now),
             PeerMessage::MetaApplied { index } => self.cluster.meta_leader.member_has_applied(from, index),
             PeerMessage::InSync { group, term, replicas } => {
                 self.clients.commands.record_in_sync(group, term, replicas, &self.cx)

@@ -5,7 +5,7 @@
 //! | `replica_lifecycle` | creates and destroys this member's replicas, and replaces damaged ones |
 //! | `mover`, `rebalance` | moves a group to its target replicas; decides which groups may move, and when |
 //! | `disk_capacity`, `free_space_guard` | keeps targets within the members' volumes; begins no copy that does not fit |
-//! | `leadership_shedding` | a slow member hands its leaderships over |
+//! | `leadership_shedding` | a slow member, or one without a lease, hands its leaderships over |
 //! | `version_upgrade` | raises the machine version of the whole cluster |
 //! | `manual_replica_sync` | replicas that wait for the `sync` action (`ha-sync-mode: manual`) |
 

@@ -171,7 +171,9 @@ impl Placer {
             Some(peer) => !peer.suspected && !peer.draining,
             None => false,
         };
-        if would_return && is_well && cx.now.since(self.rebalance.disturbed) >= QUIET_FOR {
+        // A member without a lease tells when it has one again.
+        let has_lease = !cluster.peer_leases.is_lacking(before);
+        if would_return && is_well && has_lease && cx.now.since(self.rebalance.disturbed) >= QUIET_FOR {
             self.rebalance.backoffs.refuse(group, before, cx.now + GIVEN_UP_FOR);
         }
     }

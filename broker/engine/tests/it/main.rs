@@ -84,6 +84,7 @@ mod shovel_backlogs;
 mod shovel_guards;
 mod shovels;
 mod slow_members;
+mod stale_settings;
 mod stomp_and_mqtt;
 mod stream_leaders;
 mod streams;

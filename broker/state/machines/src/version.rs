@@ -209,6 +209,10 @@ impl MachineVersion {
     /// The names of OpenWire's temporary destinations are reserved, the metadata remember whose they were, and only its
     /// owner gets a temporary topic's messages ([`crate::meta::temporary_destinations`]).
     pub const TEMPORARY_OWNERS: MachineVersion = MachineVersion(14);
+    /// Four members have three voters of the metadata, and a member that runs gets a vote before one that is down.
+    pub const ODD_METADATA_VOTERS: MachineVersion = MachineVersion(14);
+    /// A member without a lease of the metadata asks which others have one, to hand its leaderships over to them.
+    pub const LEASE_HANDOVERS: MachineVersion = MachineVersion(14);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(14);
 }

@@ -86,6 +86,11 @@ pub(crate) enum PeerMessage {
     DiskProgress(DiskProgress),
     /// The receiver is a second process with a member's identity, and must say so in its hellos.
     Denounced,
+    /// The sender has no lease of the metadata. This message and the next need
+    /// [`holdfast_machines::MachineVersion::LEASE_HANDOVERS`].
+    LacksLease,
+    /// The response of a member with a steady lease.
+    HasLease,
     /// This message and the next need [`holdfast_machines::MachineVersion::AGREED_TIME`].
     AskClock(ClockQuery),
     /// Answers `AskClock` with the sender's wall clock, and with the agreed time if the sender knows it. Both are in
@@ -320,6 +325,8 @@ impl PeerMessage {
             | Self::Clock { .. }
             | Self::MetaApplied { .. }
             | Self::AcksWait { .. }
+            | Self::LacksLease
+            | Self::HasLease
             | Self::LeaseRequest { .. }
             | Self::LeaseProbe { .. }
             | Self::LeaseProbeAck { .. }
@@ -409,6 +416,8 @@ impl Codec for PeerMessage {
                 disk.sequence.encode(out);
             }),
             Self::Denounced => out.u8(25),
+            Self::LacksLease => out.u8(230),
+            Self::HasLease => out.u8(231),
             Self::AskClock(query) => tagged(out, 22, |out| query.encode(out)),
             Self::Clock { query, wall_ms, agreed_ms } => tagged(out, 23, |out| {
                 query.encode(out);
@@ -609,6 +618,8 @@ impl Codec for PeerMessage {
             28 => Self::Volume(Codec::decode(input)?),
             24 => Self::DiskProgress(DiskProgress { boot: Codec::decode(input)?, sequence: Codec::decode(input)? }),
             25 => Self::Denounced,
+            230 => Self::LacksLease,
+            231 => Self::HasLease,
             22 => Self::AskClock(Codec::decode(input)?),
             23 => Self::Clock {
                 query: Codec::decode(input)?,

@@ -172,6 +172,8 @@ fn samples() -> Vec<PeerMessage> {
         }),
         PeerMessage::DiskProgress(DiskProgress { boot: BootId(8), sequence: 70 }),
         PeerMessage::Denounced,
+        PeerMessage::LacksLease,
+        PeerMessage::HasLease,
         PeerMessage::HealthSample(Box::new(HealthSampleReport {
             sample: HealthSample { late_us: 1, write_us: 2, round_trip_us: Some(3), ..HealthSample::default() },
             speed_status: SpeedStatus::Recovering {

@@ -24,7 +24,8 @@ impl Placer {
         let is_well = write_age_ms.is_some_and(|age_ms| Duration::from_millis(age_ms) < STALLED);
         let is_slow = cluster.speed_status_of(member).finding().is_some();
         planted_bug!(BalancedToSlowMember => let is_slow = false);
-        is_well && !is_slow && !self.rebalance.backoffs.is_refused(group, member)
+        let has_lease = !cluster.peer_leases.is_lacking(member);
+        is_well && has_lease && !is_slow && !self.rebalance.backoffs.is_refused(group, member)
     }
 
     /// The next group that should get another leader, so that all members lead about the same number. The error is the

@@ -80,6 +80,7 @@ pub use record_types::{
 pub use replies_and_changes::{Change, MetaEffect, MetaReply, Refusal};
 pub use settings::default_dead_letter_queue::DEFAULT_DLQ;
 pub use settings::effective_queue_settings::DeadLetterTarget;
+pub use settings::lenient_settings::LenientSettings;
 pub use settings::policies::{ApplyTo, EffectivePolicy, NewPolicy, Policy, PolicyKind, keys_not_honoured};
 pub use settings::policy_error::PolicyError;
 pub use settings::policy_keys::Promote;

@@ -53,6 +53,14 @@ impl Queue {
 }
 
 impl QueueMachine {
+    /// The stamp of an entry that leaves the group's time as it is.
+    pub fn last_stamp(&self) -> Stamp {
+        match self.no_cluster_time_since {
+            None => Stamp::Agreed(self.time_ms),
+            Some(_) => Stamp::NoClusterTime(self.time_ms),
+        }
+    }
+
     /// Takes the time of the entry at `index`.
     pub(super) fn advance_time(&mut self, stamp: Stamp, index: u64) {
         let by_ms = stamp.time_ms().saturating_sub(self.time_ms);

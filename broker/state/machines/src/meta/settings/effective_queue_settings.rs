@@ -31,9 +31,9 @@ pub struct DeadLetterTarget<'a> {
 }
 
 /// A queue's arguments and its merged policies.
-struct Rules<'a> {
-    arguments: &'a Arguments,
-    policy: Option<&'a Arguments>,
+pub(super) struct Rules<'a> {
+    pub(super) arguments: &'a Arguments,
+    pub(super) policy: Option<&'a Arguments>,
 }
 
 impl<'a> Rules<'a> {
@@ -49,7 +49,7 @@ impl<'a> Rules<'a> {
     }
 
     /// The smaller value of the argument and the policy key.
-    fn smallest(&self, name: &str) -> Option<u64> {
+    pub(super) fn smallest(&self, name: &str) -> Option<u64> {
         self.both(name).min()
     }
 
