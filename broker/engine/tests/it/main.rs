@@ -50,6 +50,7 @@ mod memory_isolation;
 mod message_operations;
 mod messages;
 mod metadata_lag;
+mod metadata_voters;
 mod min_in_sync_replicas;
 mod module_layering;
 mod monitoring;

@@ -8,7 +8,6 @@ use crate::ids::{BootId, Incarnation, MemberId, QueueId, RaftGroupId, ReplicaId}
 use crate::meta::PlacementConstraints;
 use crate::meta::machine::MetaMachine;
 use crate::meta::placement::member_selection::{self, ChosenMembers};
-use crate::meta::placement::metadata_voters::META_VOTERS;
 use crate::meta::record_types::{MemberLifecycle, Placement, QueueInfo, RaftGroupMetadata, Target};
 use crate::queue::QueueSettings;
 use std::collections::{BTreeMap, BTreeSet};
@@ -217,7 +216,7 @@ impl MetaMachine {
     ) -> ChosenMembers {
         let mut constraints = match id {
             RaftGroupId::META => PlacementConstraints {
-                voters: META_VOTERS,
+                voters: self.metadata_voters_after(before),
                 learners: self.members.len(),
                 ..PlacementConstraints::default()
             },

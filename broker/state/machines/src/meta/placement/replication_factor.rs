@@ -6,7 +6,6 @@ use crate::ids::{MemberId, QueueId, RaftGroupId};
 use crate::meta::cluster::health_check_queues::CANARY_VHOST;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::placement::member_selection::{self, ChosenMembers, PlacementConstraints};
-use crate::meta::placement::metadata_voters::META_VOTERS;
 use crate::meta::record_types::{MemberInfo, MemberLifecycle, Placement, QueueInfo, RaftGroupMetadata};
 use crate::meta::replies_and_changes::{Change, MetaReply, Refusal};
 use crate::meta::settings::policy_keys::{HaMode, LeaderLocator};
@@ -144,7 +143,7 @@ impl MetaMachine {
         let expected = self.cluster.as_ref().map_or(0, |cluster| cluster.expected.len());
         let max = expected.max(count_present(&self.members));
         if group == RaftGroupId::META {
-            return max.min(META_VOTERS);
+            return self.metadata_voters_of(max);
         }
         let wanted = |queue: &QueueId| self.members_named(*queue).unwrap_or_else(|| self.replicas_wanted(*queue));
         let queues = self.group(group).into_iter().flat_map(|info| &info.queues);
