@@ -107,9 +107,8 @@ async fn a_member_with_failing_syncs_restarts_and_loses_nothing() {
 /// A member drops payloads from its memory after ten seconds without writes.
 const UNTIL_MEMORY_IS_COLD: Duration = Duration::from_secs(14);
 
-/// A cluster with `count` messages in a queue, none of which is in any member's memory, and the queue's leader.
-async fn with_cold_messages(count: u32) -> (Cluster, DevMember) {
-    let cluster = Cluster::start().await;
+/// Fills a queue with `count` messages, none of which is in any member's memory. Also returns the queue's leader.
+async fn with_cold_messages(cluster: Cluster, count: u32) -> (Cluster, DevMember) {
     pika::publish(&uri(cluster.members()[0].amqp), "orders", count).await.unwrap();
     tokio::time::sleep(UNTIL_MEMORY_IS_COLD).await;
     let leader = cluster.leader_of("orders").await;
@@ -123,8 +122,8 @@ async fn a_slow_disk_delays_only_clients_that_read_from_it() {
     if lacks(&[Prerequisite::Strace, Prerequisite::Attaching, Prerequisite::Pika]) {
         return;
     }
-    let (cluster, leader) = with_cold_messages(COUNT).await;
-    let term = cluster.term_of("orders").await;
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let (_cluster, leader) = with_cold_messages(Cluster::start_logging_to(log.path()).await, COUNT).await;
     // A read that must not wait (`preadv2`) returns 0 bytes, as on Linux 5.10 if the data is not in memory. Each other
     // read (`pread64`) takes ten minutes, or until the injection ends.
     let slow = ["preadv2:retval=0", "pread64:delay_enter=600000000"];
@@ -137,8 +136,11 @@ async fn a_slow_disk_delays_only_clients_that_read_from_it() {
     for round in 0..5 {
         pika::publish(&address, &format!("others-{round}"), 20).await.unwrap();
     }
-    // After 5 s, another member takes the queue over, and serves the consumer.
-    assert!(!consumer.is_finished() || cluster.term_of("orders").await > term, "the disk has given nothing yet");
+    // A busy machine may take so long that the leader hands the queue over, and another member serves the consumer.
+    if consumer.is_finished() {
+        let log = std::fs::read_to_string(log.path()).unwrap();
+        assert!(log.contains("a disk read has stalled for 5 s"), "the consumer has not waited for the disk:\n{log}");
+    }
     drop(injection);
     assert_eq!(consumer.await.unwrap().unwrap(), COUNT, "in order, each once");
 }
@@ -149,7 +151,7 @@ async fn a_leader_with_read_errors_hands_over_the_queue() {
     if lacks(&[Prerequisite::Strace, Prerequisite::Attaching, Prerequisite::Pika]) {
         return;
     }
-    let (cluster, leader) = with_cold_messages(COUNT).await;
+    let (cluster, leader) = with_cold_messages(Cluster::start().await, COUNT).await;
     let members = cluster.members();
     let term = cluster.term_of("orders").await;
     let _injection = Injection::into(&leader, "pread64,preadv2:error=EIO").await;
