@@ -306,7 +306,7 @@ impl Member {
             dead_letters: self.leaders.dead_letters_waiting(&self.cluster),
             streams: Some(stream_disk_usage(&self.cluster.replicas, &self.cluster.alarms)),
         };
-        (reported, zone_risks(&statuses, self.cluster.member_view()))
+        (reported, zone_risks(&statuses, &self.cluster.replicas, self.cluster.member_view()))
     }
 }
 

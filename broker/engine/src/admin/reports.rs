@@ -126,16 +126,21 @@ pub(super) fn members_health(member_view: MemberView<'_>, readiness: &Readiness)
 }
 
 /// For each group led here and each zone whose failure would stop it: the number of up-to-date voters that would be
-/// left, the number that is needed, and why too few would be left.
+/// left, the number that is needed, and why too few would be left. A joint membership needs a majority of each of its
+/// two sets of voters, not of both together.
 pub(super) fn explained_zone_risks<'a>(
     statuses: &[(RaftGroupId, RaftGroupStatus)],
+    replicas: &Replicas,
     member_view: MemberView<'a>,
 ) -> Vec<(RaftGroupId, &'a str, u64, u64, String)> {
     let Some(meta) = member_view.metadata else { return Vec::new() };
     let zone_of = |member: MemberId| meta.member(member).map_or("", |member| member.zone.as_str());
     let mut risks = Vec::new();
-    for (group, status) in statuses.iter().filter(|(_, status)| status.me_leading) {
-        let voters: Vec<_> = status.peers.iter().filter(|peer| peer.voter).collect();
+    let led = statuses.iter().filter(|(_, status)| status.me_leading);
+    let voter_sets = |group| replicas.hosts().map(|hosts| hosts.voter_sets(group)).unwrap_or_default();
+    for ((group, status), set) in led.flat_map(|led| voter_sets(led.0).into_iter().map(move |set| (led, set))) {
+        let voters: Vec<_> =
+            status.peers.iter().filter(|peer| peer.voter && set.contains(&peer.replica.member)).collect();
         let needed = voters.len() / 2 + 1;
         let zones: BTreeSet<&str> = voters.iter().map(|peer| zone_of(peer.replica.member)).collect();
         for zone in zones {
@@ -162,7 +167,11 @@ pub(super) fn explained_zone_risks<'a>(
 }
 
 /// Finds the groups led here that would stop if some zone failed.
-fn zone_faults_here(statuses: &[(RaftGroupId, RaftGroupStatus)], member_view: MemberView<'_>) -> Vec<ZoneFault> {
+fn zone_faults_here(
+    statuses: &[(RaftGroupId, RaftGroupStatus)],
+    replicas: &Replicas,
+    member_view: MemberView<'_>,
+) -> Vec<ZoneFault> {
     let Some(meta) = member_view.metadata else { return Vec::new() };
     let queue = |group: RaftGroupId| {
         let info = meta.group(group)?.queues.first().and_then(|queue| meta.queue(*queue))?;
@@ -173,7 +182,7 @@ fn zone_faults_here(statuses: &[(RaftGroupId, RaftGroupStatus)], member_view: Me
         zone: zone.to_owned(),
         why,
     };
-    zone_faults(explained_zone_risks(statuses, member_view).into_iter().map(risk).collect())
+    zone_faults(explained_zone_risks(statuses, replicas, member_view).into_iter().map(risk).collect())
 }
 
 pub(super) fn group_reports(limit: usize, member_view: MemberView<'_>, replicas: &Replicas) -> Vec<GroupReport> {
@@ -233,7 +242,7 @@ impl Member {
     /// The process adds what only it knows, such as its version and its disk.
     pub fn health(&self) -> Health {
         let statuses = self.cluster.replicas.statuses();
-        let zone_faults = zone_faults_here(&statuses, self.cluster.member_view());
+        let zone_faults = zone_faults_here(&statuses, &self.cluster.replicas, self.cluster.member_view());
         let blocker = match self.cluster.metadata() {
             _ if self.cluster.diverged.kept(&self.cluster.replicas).next().is_some() => {
                 Some("this member has diverged replicas".into())

@@ -8,14 +8,19 @@ use holdfast_replica::RaftGroupStatus;
 use crate::admin::ZoneRisk;
 use crate::admin::reports::explained_zone_risks;
 use crate::cluster::membership::member_list::MemberView;
+use crate::cluster::replicas::Replicas;
 
 /// Finds the groups led here that would lose their quorum if a zone failed. Only voters that answer and are nearly
 /// up to date count.
-pub(super) fn zone_risks(statuses: &[(RaftGroupId, RaftGroupStatus)], member_view: MemberView<'_>) -> Vec<ZoneRisk> {
+pub(super) fn zone_risks(
+    statuses: &[(RaftGroupId, RaftGroupStatus)],
+    replicas: &Replicas,
+    member_view: MemberView<'_>,
+) -> Vec<ZoneRisk> {
     let risk = |(group, zone, left, needed, _): (RaftGroupId, &str, u64, u64, String)| {
         zone_risk(group, zone, left, needed, member_view)
     };
-    explained_zone_risks(statuses, member_view).into_iter().map(risk).collect()
+    explained_zone_risks(statuses, replicas, member_view).into_iter().map(risk).collect()
 }
 
 /// Adds the groups whose leaders have reported no risk because they are dead, slow or not elected yet. These groups
@@ -41,10 +46,13 @@ fn risks_by_members(member_view: MemberView<'_>) -> Vec<ZoneRisk> {
     };
     let mut risks = Vec::new();
     for (group, info) in meta.groups() {
-        let needed = info.voters.len() / 2 + 1;
-        let zones: BTreeSet<&str> = info.voters.iter().map(|voter| zone_of(voter.member)).collect();
+        // The record of a joint membership lists the old and the new voters together. Only its leader knows the sets.
+        let is_shrinking = info.voters.len() > info.target.voters.len();
+        let voters = if is_shrinking { &info.target.voters } else { &info.voters };
+        let needed = voters.len() / 2 + 1;
+        let zones: BTreeSet<&str> = voters.iter().map(|voter| zone_of(voter.member)).collect();
         for zone in zones {
-            let elsewhere = info.voters.iter().filter(|voter| zone_of(voter.member) != zone);
+            let elsewhere = voters.iter().filter(|voter| zone_of(voter.member) != zone);
             let left = elsewhere.filter(|voter| answers(voter.member)).count();
             if left < needed {
                 risks.push(zone_risk(group, zone, left as u64, needed as u64, member_view));

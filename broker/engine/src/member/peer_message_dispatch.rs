@@ -313,9 +313,9 @@ impl Member {
                     self.leaders.announce_all_to(member, &mut self.cluster, &mut self.cx);
                     self.clients.commands.detach_from(member, &mut self.cluster);
                 }
-                ToSelf::MembersChanged => {
+                ToSelf::MembersChanged(change) => {
                     self.leaders.recheck_copies();
-                    self.placement.reset_quiet_period(&self.cx);
+                    self.placement.peer_changed(change, &self.cx);
                 }
                 ToSelf::AlarmsOver => self.clients.connections.unblock_publishers(&self.cluster),
                 ToSelf::MemberDrains => self.placement.clear_recent_backoffs(&self.cx),

@@ -24,6 +24,7 @@ use crate::cluster::Cluster;
 use crate::cluster::membership::member_list::MemberView;
 use crate::cluster::metadata::freshness_leases::RUN_OUT_AFTER;
 use crate::cluster::network::peer_message::{MoveStatus, PeerMessage};
+use crate::cluster::network::peers::PeerChange;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::command_waiters::Waiter;
 use crate::cx::Cx;
@@ -42,8 +43,10 @@ const GROWING_AT_ONCE: usize = 128;
 const HELD_RETRY: Duration = Duration::from_secs(3);
 /// A move counts as blocked if the group's leader has not reported for this long.
 const NO_NEWS: Duration = Duration::from_secs(2);
-/// Leaderships move only if no member has come, gone or been suspected for this long.
+/// Leaderships move only if no member has started, or returned from a long absence, for this long.
 const QUIET_FOR: Duration = Duration::from_secs(10);
+/// A member that is suspected for less than this was only busy, or has lost some packets. Moves then wait for this long.
+const BRIEF: Duration = Duration::from_secs(3);
 /// A member must take over the leadership of a group within this time. Otherwise, the attempt is given up for a while.
 const LEAD_WITHIN: Duration = Duration::from_secs(3);
 /// A member that did not take over a group is not asked again for this long.
@@ -81,6 +84,8 @@ pub(crate) struct Rebalance {
     leading: Option<(RaftGroupId, MemberId, Instant)>,
     backoffs: LeadershipBackoffs,
     quiet_since: Instant,
+    /// Since when members are suspected, unless that is longer ago than [`BRIEF`].
+    suspected: BTreeMap<MemberId, Instant>,
     /// When a member last came, went or was suspected. Every member records this and `refusals`, because it may become
     /// the coordinator.
     disturbed: Instant,
@@ -140,8 +145,18 @@ fn move_report(group: RaftGroupId, known: &Move, member_view: MemberView<'_>) ->
 
 impl Placer {
     /// Called when a member came, went or was suspected. Leaderships stay where they are for a while.
-    pub(crate) fn reset_quiet_period(&mut self, cx: &Cx) {
-        (self.rebalance.quiet_since, self.rebalance.disturbed) = (cx.now, cx.now);
+    pub(crate) fn peer_changed(&mut self, change: PeerChange, cx: &Cx) {
+        let rebalance = &mut self.rebalance;
+        rebalance.disturbed = cx.now;
+        rebalance.suspected.retain(|_, since| cx.now.since(*since) < BRIEF);
+        match change {
+            PeerChange::Suspected { member } => drop(rebalance.suspected.insert(member, cx.now)),
+            PeerChange::Returned { member, fresh_boot } => {
+                if rebalance.suspected.remove(&member).is_none() || fresh_boot {
+                    rebalance.quiet_since = cx.now;
+                }
+            }
+        }
         self.clear_recent_backoffs(cx);
     }
 
@@ -366,7 +381,8 @@ impl Placer {
 
     /// Returns the reason if leaderships must stay where they are now, and also replicas whose move would only spread
     /// the load. They stay while any member is suspected, missing, not ready or handing over its leaderships, and for
-    /// `quiet_for` after that, because a whole zone may be failing. Members that leave the cluster do not count.
+    /// `quiet_for` after that, because a whole zone may be failing. After a brief suspicion, they stay only for [`BRIEF`].
+    /// Members that leave the cluster do not count.
     pub(crate) fn why_nothing_moves(&self, quiet_for: Duration, cluster: &Cluster, cx: &Cx) -> Option<String> {
         let Some(meta) = cluster.metadata() else { return Some("there is no metadata yet".into()) };
         for (id, info) in
@@ -386,8 +402,9 @@ impl Placer {
         if !cluster.readiness.was_ready() || cluster.replicas.hosts().is_some_and(|host| host.is_draining()) {
             return Some("this member is not ready or hands its leaderships over".into());
         }
-        let quiet = cx.now.since(self.rebalance.quiet_since);
-        (quiet < quiet_for).then(|| format!("not all members were up for {} s", quiet_for.as_secs()))
+        let waits = [(self.rebalance.quiet_since, quiet_for), (self.rebalance.disturbed, BRIEF)];
+        let (_, wait) = waits.into_iter().find(|(since, wait)| cx.now.since(*since) < *wait)?;
+        Some(format!("not all members were up for {} s", wait.as_secs()))
     }
 
     /// The next group that is not led by its preferred leader. The search continues after the last such group.

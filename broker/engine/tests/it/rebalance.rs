@@ -376,3 +376,39 @@ fn a_destroyed_replica_is_not_created_again_with_its_generation() {
     }
     assert_eq!(voters_of(&cluster, QUEUE).len(), 4, "{:#?}", report(&mut cluster));
 }
+
+/// Regression: each suspicion paused the balancing for 30 s, so it never ran on a network that loses packets.
+#[test]
+fn only_a_long_absence_of_a_member_pauses_the_balancing() {
+    for (absence_ms, is_paused) in [(1_000, false), (5_000, true)] {
+        let mut cluster = Cluster::ready(3);
+        cluster.run(Duration::from_secs(35));
+        let absent = (cluster.leader_of(RaftGroupId::META).expect("led") + 1) % 3;
+        cluster.stand_still(absent);
+        cluster.run(Duration::from_millis(absence_ms));
+        assert!(report(&mut cluster).replicas.contains("is not up and ready"));
+        cluster.go_on(absent);
+        cluster.run(Duration::from_secs(4));
+        let replicas = report(&mut cluster).replicas;
+        assert_eq!(replicas != "replicas are spread evenly", is_paused, "after {absence_ms} ms: {replicas}");
+    }
+}
+
+/// Regression: the old and the new voters of a joint membership counted as one set of four, with two in one zone.
+#[test]
+fn a_queue_survives_the_loss_of_a_zone_while_a_replica_moves_within_it() {
+    let mut cluster = Cluster::blank(4);
+    let zoned = |(member, zone): (ExpectedMember, &str)| ExpectedMember { zone: zone.into(), ..member };
+    let members = expected(4).into_iter().zip(["a", "b", "c", "c"]).map(zoned).collect();
+    assert_eq!(cluster.bootstrap_of("c1", members), Ok(AdminReply::Done));
+    cluster.wait("all are ready", |cluster| (0..4).all(|at| cluster.member(at).ready()));
+    place(&mut cluster, "q", &[0, 1, 2]);
+    cluster.client(0).declare(&mut cluster, "q");
+    cluster.run(Duration::from_secs(2));
+    place(&mut cluster, "q", &[0, 1, 3]);
+    let is_joint = |cluster: &Cluster| {
+        cluster.member(0).host().and_then(|host| host.status(RaftGroupId(1))).is_some_and(|it| it.joint)
+    };
+    cluster.wait("the voters are being exchanged", is_joint);
+    assert_eq!(cluster.member(0).health().zone_fault_blocker, None);
+}

@@ -8,6 +8,7 @@ use holdfast_machines::meta::{MetaCommand, MetaReply};
 use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueReply};
 
 use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::network::peers::PeerChange;
 use crate::command_waiters::{Tracked, Waiter};
 
 /// An effect of the entry at `index`, before the leader has added the message that it refers to.
@@ -45,7 +46,7 @@ pub(crate) enum ToSelf {
     /// groups that it leads.
     Resend(MemberId),
     /// A member is suspected, or heard again.
-    MembersChanged,
+    MembersChanged(PeerChange),
     /// A member is handing its leaderships over.
     MemberDrains,
     /// The alarms may be over for some virtual hosts, or for all.

@@ -145,7 +145,7 @@ impl Cluster {
     }
 
     fn peer_changed(&mut self, change: PeerChange, cx: &mut Cx) {
-        self.network.send_to_self(ToSelf::MembersChanged);
+        self.network.send_to_self(ToSelf::MembersChanged(change));
         match change {
             PeerChange::Returned { member, fresh_boot } => {
                 if let Some(host) = self.replicas.hosts_mut() {

@@ -116,7 +116,7 @@ impl Peer {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerChange {
     /// The peer is heard for the first time, or again after it was suspected, or has a new boot.
     Returned {
