@@ -107,6 +107,9 @@ pub enum Input {
     LinkFrame { link: LinkId, bytes: Bytes },
     /// A link broke. Every `LinkUp` is followed by exactly one `LinkDown`.
     LinkDown { link: LinkId, reason: String },
+    /// An attempt to dial the address has shown that no member serves there now: the connection was refused or closed,
+    /// or the name does not exist. An attempt without any response is not reported.
+    DialRefused { address: String },
 
     /// The news of a connection to another broker, after an [`Output::Remote`].
     Remote(RemoteEvent),

@@ -7,6 +7,7 @@ mod background_work_limit;
 pub(crate) mod bytes_sent_to_peers;
 mod delivery_by_reference;
 mod input_budget;
+mod isolated_clients;
 mod leadership;
 pub(crate) mod lease_test_hooks;
 mod listener_dispatch;
@@ -202,6 +203,7 @@ impl Member {
             Input::InProcessConnected { conn, client } => listener_dispatch::connected_in_process(self, conn, *client),
             Input::ClientSocket { conn, details } => self.clients.connections.client_socket(conn, details),
             Input::ListenerConnected { conn, client } => listener_dispatch::connected(self, conn, *client),
+            Input::ClientBytes { conn, bytes } if isolated_clients::refuses(self, conn, &bytes) => {}
             Input::ClientBytes { conn, bytes } if self.kafka.has(conn) => {
                 self.kafka.received(conn, bytes, &mut self.clients, &self.cx)
             }
@@ -218,6 +220,7 @@ impl Member {
             Input::LinkUp { link, origin } => self.cluster.link_up(link, origin, &mut self.cx),
             Input::LinkFrame { link, bytes } => self.link_frame(link, bytes),
             Input::LinkDown { link, .. } => self.cluster.link_down(link, &self.cx),
+            Input::DialRefused { address } => self.cluster.isolation.dial_refused(address, self.cx.now),
             Input::Remote(event) => self.shovels.handle_remote_event(event, &self.cx),
             Input::Written(written) => {
                 let batch = written.batch;
@@ -367,6 +370,7 @@ impl Member {
                 // The process was paused, so messages of other members may still be unread. Their silence proves
                 // nothing.
                 self.cluster.network.peers.reset_silence_timers(self.cx.now);
+                self.cluster.isolation.restart_wait();
             }
             self.next_tick = self.cx.now + TICK;
             // Without a lease, what waits for quotas joins the held requests before any of those is refused.
@@ -385,6 +389,7 @@ impl Member {
             self.reconcile_links();
             self.shovels.tick_backpressure(&self.cx);
             self.tick_service();
+            isolated_clients::tick(self);
             self.clients.commands.tick_sequences(&mut self.cluster, &mut self.cx);
             self.clients.tick_counts(&mut self.cluster, &mut self.cx);
             self.clients.consumers.tick_ack_waits(
@@ -629,6 +634,8 @@ impl Member {
             }
             _ => self.stopping = Some(ShutdownPhase::Draining { until: now, flush_until: until }),
         }
+        self.cluster.network.peers.announce_shutdown();
+        self.cluster.tick_peers(&mut self.cx);
         self.clients.publishers.quotas.begin_shutdown();
         self.reconcile_links();
         self.tick_shutdown();

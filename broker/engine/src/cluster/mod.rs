@@ -20,6 +20,7 @@
 //! | `disk_alarm_scope` | which messages wait for a disk alarm |
 //! | `backup_effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
 //! | `stop_serving_on_takeover` | whether clients are served: not once the archive is handed over or claimed |
+//! | `isolation` | whether this member is cut off from peers that have continued without it |
 //! | `pending_admin_requests` | the admin requests that wait for an answer |
 //! | `command_sequence` | numbered commands to a leader, repeated until confirmed |
 //! | `queue_command_trait` | how parts other than `clients` send commands to the groups of queues |
@@ -28,6 +29,7 @@ pub(crate) mod alarms;
 pub(crate) mod backup_effect_barrier;
 pub(crate) mod command_sequence;
 pub(crate) mod disk_alarm_scope;
+pub(crate) mod isolation;
 pub(crate) mod membership;
 pub(crate) mod metadata;
 pub(crate) mod network;
@@ -47,6 +49,7 @@ use holdfast_machines::time::Instant;
 
 use crate::cluster::alarms::AlarmState;
 use crate::cluster::backup_effect_barrier::EffectBarrier;
+use crate::cluster::isolation::Isolation;
 use crate::cluster::member_identity::Identity;
 use crate::cluster::membership::admit_and_declare_dead::Admissions;
 use crate::cluster::membership::bootstrap_and_join::JoinState;
@@ -94,6 +97,7 @@ pub(crate) struct Cluster {
     pub(crate) alarms: AlarmState,
     pub(crate) effect_barrier: EffectBarrier,
     pub(crate) service: ServingState,
+    pub(crate) isolation: Isolation,
     pub(crate) admin_requests: AdminRequests,
 }
 
@@ -123,6 +127,7 @@ impl Cluster {
             alarms: AlarmState::default(),
             effect_barrier: EffectBarrier::default(),
             service: ServingState::default(),
+            isolation: Isolation::default(),
             admin_requests: AdminRequests::default(),
         }
     }

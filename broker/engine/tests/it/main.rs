@@ -36,6 +36,7 @@ mod flow_control;
 mod from_archive;
 mod full_disks;
 mod global_parameters;
+mod isolation;
 mod kafka;
 mod kafka_applications;
 mod kafka_limits;

@@ -103,8 +103,8 @@ fn a_channel_drops_everything_after_a_failed_publish() {
 #[test]
 fn a_log_in_without_a_quorum_is_refused_with_a_reason() {
     let mut cluster = Cluster::ready(3);
-    cluster.cut(0, 1);
-    cluster.cut(0, 2);
+    cluster.kill(1);
+    cluster.kill(2);
     cluster.run(Duration::from_secs(5));
     let mut client = cluster.connect(0);
     let (code, text) = refusal(&client.try_log_in(&mut cluster, "guest", "guest", "/"));

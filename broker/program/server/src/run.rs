@@ -42,7 +42,7 @@ use crate::network::clients::Clients;
 use crate::network::fd_budget::Budget;
 use crate::network::http_server;
 use crate::network::listen::{MANAGEMENT, listen, on_ipv6_too};
-use crate::network::peers::{Peers, max_queued};
+use crate::network::peers::{Peers, StartingListener, max_queued};
 use crate::network::remote_brokers::Remotes;
 use crate::quorum_loss_recovery;
 use crate::reconfiguration::apply_settings::{Targets, engine_config};
@@ -190,7 +190,7 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
 struct Listeners {
     amqp: Option<TcpListener>,
     amqps: Option<TcpListener>,
-    peer: Option<TcpListener>,
+    peer: Option<StartingListener>,
     admin: Option<TcpListener>,
     http: Option<TcpListener>,
     admin_routes: LateRoutes,
@@ -214,7 +214,7 @@ impl Listeners {
         Ok(Self {
             amqp: at(l.amqp, "amqp", sockets)?,
             amqps: at(l.amqps, "amqps", sockets)?,
-            peer: at(l.peer, "peer", links)?,
+            peer: at(l.peer, "peer", links)?.map(|listener| StartingListener::new(listener, links.handle())),
             admin: at(l.admin, "admin", http)?,
             http: at(l.http, "http", sockets)?,
             admin_routes: LateRoutes::default(),
@@ -622,7 +622,7 @@ impl Process<'_> {
             sockets.spawn(self.once_opened(clients.serve(listener, Some(self.tls.clone()))));
         }
         if let Some(listener) = listeners.peer {
-            links.spawn(peers.clone().serve(listener, budget.unproven));
+            links.spawn(listener.serve(peers.clone(), budget.unproven));
         }
         if self.config.listeners.admin != Listen::Off {
             let router = admin::routes::router(inbox.clone(), data_dir.clone(), disk.clone())

@@ -37,7 +37,12 @@ impl World {
         });
         let Some(target) = reachable else {
             self.schedule(now + wait, Event::Dial { member, life, address: address.to_owned() });
-            return Ok(());
+            let responds =
+                |it: usize| self.conditions.passes(member, it, now) && self.conditions.passes(it, member, now);
+            return match target.is_none_or(responds) {
+                true => self.give(member, Input::DialRefused { address: address.to_owned() }),
+                false => Ok(()),
+            };
         };
         if let Some(backoff) = self.processes[member].running.as_mut().and_then(|r| r.dials.get_mut(address)) {
             *backoff = 50_000;

@@ -6,6 +6,7 @@ use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_session::{ChannelId, Publish, Refusal};
 
 use crate::clients::Connections;
+use crate::clients::connections::external_or_internal::Caller;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -49,6 +50,29 @@ impl Connections {
             client.session.close(Refusal::new(ReplyCode::ConnectionForced, text), now);
             self.touch(conn);
         }
+    }
+
+    /// Closes all connections except those of the member itself, such as the console's, and of its links.
+    pub(crate) fn close_network_clients(&mut self, text: &str, cx: &Cx) {
+        let of_network = self.endpoints().filter(|(_, endpoint)| matches!(endpoint.caller, Caller::Network));
+        for conn in of_network.map(|(conn, _)| conn).collect::<Vec<_>>() {
+            self.close_client(conn, text, cx);
+        }
+    }
+
+    /// Closes such a connection instead of handling its bytes, which only tell its protocol. Returns false for other
+    /// connections, and for one that is closing already.
+    pub(crate) fn refuse_network_client(&mut self, conn: ConnId, bytes: &[u8], text: &str, cx: &Cx) -> bool {
+        if !self.endpoint(conn).is_some_and(|endpoint| matches!(endpoint.caller, Caller::Network)) {
+            return false;
+        }
+        match self.connected.get_mut(&conn) {
+            Some(client) if client.ended => return false,
+            Some(client) => client.detect_protocol(bytes, cx),
+            None => {}
+        }
+        self.close_client(conn, text, cx);
+        true
     }
 
     /// Closes all connections, because exchanges that are not durable were dropped. The clients may have used them.

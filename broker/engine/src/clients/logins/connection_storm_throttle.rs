@@ -51,6 +51,7 @@ pub(crate) struct Admission {
     next_warning: Instant,
     unlogged: ClosedConnections,
     next_log_of_closed: Instant,
+    is_paused: bool,
 }
 
 /// How many waiting connections were closed, by cause.
@@ -61,6 +62,11 @@ struct ClosedConnections {
 }
 
 impl Admission {
+    /// While it is paused, all new connections wait.
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+    }
+
     pub(crate) fn waiting_count(&self) -> usize {
         self.waiting.len()
     }
@@ -119,7 +125,8 @@ impl Admission {
     }
 
     fn has_capacity(&self, cx: &Cx) -> bool {
-        self.working.len() < cx.concurrency.size()
+        !self.is_paused
+            && self.working.len() < cx.concurrency.size()
             && self.admitted_since_tick < WINDOWS_PER_TICK * cx.concurrency.size()
     }
 

@@ -197,7 +197,8 @@ impl Cluster {
         if self.network.peers.heartbeat_due(cx.now) {
             let write_age_ms = self.replicas.oldest_write_age_ms(cx);
             let ready = self.readiness.was_ready();
-            let draining = self.replicas.hosts().is_some_and(|host| host.is_draining());
+            let draining =
+                self.network.peers.is_shutting_down() || self.replicas.hosts().is_some_and(|host| host.is_draining());
             let members: Vec<MemberId> = self.network.peers.iter().map(|(member, _)| member).collect();
             let hears: Vec<MemberId> = self.network.peers.linked_and_heard(cx.now).collect();
             let reports = [self.slowness.take_report(), next_volume_report(self, cx)];

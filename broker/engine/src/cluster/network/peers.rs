@@ -135,6 +135,7 @@ pub(crate) struct Peers {
     boots: BTreeMap<BootId, MemberId>,
     dialled: BTreeSet<String>,
     next_heartbeat: Instant,
+    is_shutting_down: bool,
 }
 
 impl Peers {
@@ -361,6 +362,16 @@ impl Peers {
             is_due.then_some(*member)
         };
         self.peers.iter_mut().filter_map(is_due).collect()
+    }
+
+    /// Makes a heartbeat due at once. From now on, heartbeats say that this member is draining, so that its peers do
+    /// not take its silence for a partition.
+    pub(crate) fn announce_shutdown(&mut self) {
+        (self.is_shutting_down, self.next_heartbeat) = (true, Instant(0));
+    }
+
+    pub(crate) fn is_shutting_down(&self) -> bool {
+        self.is_shutting_down
     }
 
     pub(crate) fn heartbeat_due(&mut self, now: Instant) -> bool {

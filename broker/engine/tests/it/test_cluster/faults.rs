@@ -91,6 +91,7 @@ impl Cluster {
 
     /// Ends a member at once, and breaks its links and its clients' connections.
     pub fn kill(&mut self, at: usize) {
+        self.refusing.insert(at);
         self.members[at] = None;
         self.killed.push(at);
         self.remote_orders.retain(|(of, _)| *of != at);
@@ -101,6 +102,16 @@ impl Cluster {
             self.inputs.push_back((member, Input::LinkDown { link, reason: "reset".into() }));
         }
         self.links.retain(|(member, _), _| *member != at);
+    }
+
+    /// Twice a second, tells the members that can reach a killed one that it refuses their connections.
+    pub(super) fn refuse_dials(&mut self) {
+        for &to in self.refusing.iter().filter(|_| self.now.0 % 500_000 < 10_000) {
+            let dials = |at: &usize| self.members[*at].is_some() && !self.cuts.contains(&(*at, to));
+            let refused =
+                (0..self.members.len()).filter(dials).map(|at| (at, Input::DialRefused { address: address(to) }));
+            self.inputs.extend(refused);
+        }
     }
 
     /// Suspends a member's process. Its inputs wait until [`Cluster::go_on`].
@@ -187,6 +198,7 @@ impl Cluster {
         self.starts += 1;
         let member = start(self, at, 1_000 + self.starts, recovered, &disk)?;
         self.members[at] = Some(Running { member, dialled: Vec::new() });
+        self.refusing.remove(&at);
         self.settle();
         for other in 0..self.members.len() {
             self.dial(other);

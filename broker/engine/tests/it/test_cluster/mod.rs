@@ -129,6 +129,8 @@ pub struct Cluster {
     unread: BTreeMap<(usize, ConnId), VecDeque<Bytes>>,
     /// What members have ordered about connections to other brokers, until [`Regions`] carries it out.
     pub remote_orders: Vec<(usize, RemoteCommand)>,
+    /// Members whose machines refuse connections, because their processes have ended.
+    refusing: std::collections::BTreeSet<usize>,
     /// The members whose connections to other regions are still to break.
     killed: Vec<usize>,
     /// The last outputs of members that do not settle.
@@ -206,6 +208,7 @@ impl Cluster {
             paused: Default::default(),
             unread: BTreeMap::new(),
             remote_orders: Vec::new(),
+            refusing: Default::default(),
             killed: Vec::new(),
             looping: None,
         };
@@ -554,6 +557,7 @@ impl Cluster {
                 self.now = self.now + Duration::from_millis(10);
                 self.inputs.extend(self.lines.carry(10));
             }
+            self.refuse_dials();
             for at in 0..self.members.len() {
                 let (now, wall_ms) = (self.now, self.wall_ms(at));
                 if let Some(running) = self.members[at].as_mut() {

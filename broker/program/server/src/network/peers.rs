@@ -282,6 +282,10 @@ impl Peers {
                     }
                 }
                 Err(error) => {
+                    if is_refusal(&error) {
+                        let refused = Input::DialRefused { address: address.clone() };
+                        let _ = self.inbox.peers.send(Arrival::Input(refused), 0).await;
+                    }
                     let text = error.to_string();
                     let now = Instant::now();
                     if now >= *warn_at.get_or_insert(now + WARN_AFTER) {
@@ -393,6 +397,46 @@ impl Peers {
                 Ok(None) => return "closed here".into(),
                 Err(error) => return error.to_string(),
             }
+        }
+    }
+}
+
+/// Whether a dial has failed with a response, of the other machine or of DNS. Otherwise, the network may be cut.
+fn is_refusal(error: &io::Error) -> bool {
+    use io::ErrorKind::{
+        BrokenPipe, ConnectionAborted, ConnectionRefused, ConnectionReset, InvalidData, UnexpectedEof,
+    };
+    // Only its text tells a name that does not exist from a DNS server that does not respond.
+    const NO_SUCH_NAME: [&str; 3] = ["not known", "does not resolve", "No address associated"];
+    matches!(
+        error.kind(),
+        ConnectionRefused | ConnectionReset | ConnectionAborted | BrokenPipe | UnexpectedEof | InvalidData
+    ) || NO_SUCH_NAME.iter().any(|text| error.to_string().contains(text))
+}
+
+/// The peer port of a member that is starting, which can take minutes. It closes each connection: one that is left
+/// waiting would look like a cut network to the other member.
+pub struct StartingListener {
+    started: CancellationToken,
+    refusing: tokio::task::JoinHandle<TcpListener>,
+}
+
+impl StartingListener {
+    pub fn new(listener: TcpListener, runtime: &tokio::runtime::Handle) -> Self {
+        let started = CancellationToken::new();
+        let has_started = started.clone();
+        let refusing = runtime.spawn(async move {
+            while has_started.run_until_cancelled(accept(&listener)).await.is_some() {}
+            listener
+        });
+        Self { started, refusing }
+    }
+
+    /// Goes on as [`Peers::serve`].
+    pub async fn serve(self, peers: Peers, unproven: usize) {
+        self.started.cancel();
+        if let Ok(listener) = self.refusing.await {
+            peers.serve(listener, unproven).await;
         }
     }
 }
@@ -598,6 +642,29 @@ mod tests {
             matches!(next(&mut a).await, Arrival::Input(Input::LinkDown { reason, .. }) if reason == "nothing answers")
         );
         timeout(Duration::from_secs(20), listener.accept()).await.expect("dialled again").unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_member_that_is_starting_refuses_connections_until_it_serves() {
+        let dir = tempfile::tempdir().unwrap();
+        let ca = LocalCa::load_or_create(dir.path()).unwrap();
+        let (mut a, b) = (side(&ca, "a", "127.0.0.1").await, side(&ca, "b", "127.0.0.1").await);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let dialled = listener.local_addr().unwrap().to_string();
+        let starting = StartingListener::new(listener, &tokio::runtime::Handle::current());
+        a.peers.dial(dialled.clone());
+        assert!(matches!(next(&mut a).await, Arrival::Input(Input::DialRefused { address }) if address == dialled));
+        tokio::spawn(starting.serve(b.peers.clone(), 8));
+        while !matches!(next(&mut a).await, Arrival::Link { .. }) {}
+    }
+
+    #[test]
+    fn only_a_dial_with_a_response_counts_as_refused() {
+        use io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable, TimedOut};
+        let kinds = [ConnectionRefused, TimedOut, HostUnreachable, NetworkUnreachable];
+        assert_eq!(kinds.map(|kind| is_refusal(&kind.into())), [true, false, false, false]);
+        let lookups = ["Name or service not known", "Name does not resolve", "Temporary failure in name resolution"];
+        assert_eq!(lookups.map(|text| is_refusal(&io::Error::other(text))), [true, true, false]);
     }
 
     #[tokio::test]
