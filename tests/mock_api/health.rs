@@ -25,6 +25,32 @@ async fn a_silent_broker_leaves_the_client_service_until_it_answers() {
 }
 
 #[tokio::test]
+async fn a_broker_without_quorum_leaves_the_client_service_while_others_have_quorum() {
+    let world = World::new(json!({}));
+    world.settle().await;
+    let labels_with = async |quorums: [bool; 3]| {
+        for (member, quorum) in quorums.into_iter().enumerate() {
+            let name = format!("demo-{member}-0");
+            let mut health = world.brokers.get(&name).expect("a broker");
+            health.quorum = quorum;
+            world.brokers.set(&name, health);
+        }
+        world.pass().await.expect("a pass");
+        let pod = |member: u32| world.api.get(&format!("{PODS}demo-{member}-0")).expect("a pod");
+        [0, 1, 2].map(|member| pod(member)["metadata"]["labels"]["holdfast.dev/serving"] == "true")
+    };
+    world.api.take_writes();
+    for _ in 0..3 {
+        assert_eq!(labels_with([true, false, true]).await, [true, false, true]);
+    }
+    assert_eq!(labels_with([false; 3]).await, [true; 3], "no other member could serve its clients");
+    assert_eq!(labels_with([true, false, true]).await, [true, false, true]);
+    assert_eq!(labels_with([true; 3]).await, [true; 3]);
+    let writes = world.api.take_writes();
+    assert!(!writes.iter().any(|write| write.contains("statefulsets") || write.contains("eviction")), "{writes:?}");
+}
+
+#[tokio::test]
 async fn one_missed_answer_changes_nothing_in_the_status() {
     let world = World::new(json!({ "health": { "failureThreshold": 5 } }));
     world.settle().await;

@@ -278,7 +278,7 @@ pub enum Reason {
     RecoveredByPolicy,
     /// A majority of the disks is lost, and a person has to decide about a forced recovery.
     RecoveryHeld,
-    /// A member gets no new connections, because it does not respond or is leaving.
+    /// A member gets no new connections, because it does not respond, is cut off from the quorum, or is leaving.
     TakenOffService,
     /// A member responds again, and gets new connections.
     PutInService,

@@ -130,7 +130,7 @@ pub async fn apply(
         }
         resize_volumes(ctx, &children, &mut outcome).await;
         Box::pin(live_updates::apply(ctx, mqc, observed, plan, &children, &mut outcome)).await;
-        let are_labelled = change_serving(ctx, &children.namespace, plan, &mut outcome).await;
+        let are_labelled = change_serving(ctx, &children.namespace, observed, plan, &mut outcome).await;
         // No broker gets the cluster's id or its first user before they are stored.
         if !outcome.applied && !observed.is_bootstrapped(&mqc.status_or_default()) {
             return Ok(());
@@ -234,7 +234,13 @@ async fn resize_volumes(ctx: &Context, children: &Children, outcome: &mut ApplyO
 }
 
 /// Returns whether all pods have got their label.
-async fn change_serving(ctx: &Context, namespace: &str, plan: &ClusterPlan, outcome: &mut ApplyOutcome) -> bool {
+async fn change_serving(
+    ctx: &Context,
+    namespace: &str,
+    observed: &ObservedCluster,
+    plan: &ClusterPlan,
+    outcome: &mut ApplyOutcome,
+) -> bool {
     let api = Api::<Pod>::namespaced(ctx.client.clone(), namespace);
     let mut are_labelled = true;
     for (pod, serving) in &plan.serving {
@@ -252,6 +258,8 @@ async fn change_serving(ctx: &Context, namespace: &str, plan: &ClusterPlan, outc
             true => outcome.did(Reason::PutInService, format!("{pod} responds again and gets new connections")),
             false if plan.leave.as_ref().is_some_and(|leave| leave.name == *pod) => outcome
                 .did(Reason::TakenOffService, format!("{pod} is leaving the cluster and gets no new connections")),
+            false if observed.health().any(|(_, health)| health.name == *pod && !health.quorum) => outcome
+                .did(Reason::TakenOffService, format!("{pod} is cut off from the quorum and gets no new connections")),
             false => {
                 outcome.did(Reason::TakenOffService, format!("{pod} does not respond and gets no new connections"))
             }

@@ -474,11 +474,13 @@ fn in_vain(observed: &ObservedCluster, number: u32, now: Timestamp) -> bool {
 }
 
 /// The pods whose serving label changes. A broker that was silent for too long gets no new connections until it has
-/// answered several times. If no broker answers, the operator itself is cut off, and nothing changes.
+/// answered several times. If no broker answers, the operator itself is cut off, and nothing changes. A broker that has
+/// lost quorum gets none either, while another one has quorum.
 fn serving(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestamp) -> BTreeMap<String, bool> {
     let timeout = cluster.health.unresponsive_timeout();
     let enough = cluster.health.success_threshold.max(1) as u32;
     let some_answer = observed.health().next().is_some();
+    let has_quorum = observed.quorum_member().is_some();
     let mut changes = BTreeMap::new();
     for (number, member) in &observed.members {
         let (Some(pod), Some(answer)) = (&member.pod, &member.answer) else { continue };
@@ -489,6 +491,10 @@ fn serving(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestam
         }
         let silent = member.silent_since.is_some_and(|since| elapsed(since, now) >= timeout);
         match answer {
+            // A broker that is starting needs no label, because its pod is not ready.
+            Ok(health) if health.ready && !health.quorum && has_quorum => {
+                pod.serving.then(|| changes.insert(pod.name.clone(), false)).flatten()
+            }
             Ok(_) if !pod.serving && member.answers_in_row >= enough => changes.insert(pod.name.clone(), true),
             Err(_) if pod.serving && silent && some_answer => changes.insert(pod.name.clone(), false),
             _ => None,
