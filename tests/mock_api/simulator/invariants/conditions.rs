@@ -47,7 +47,7 @@ pub fn check(model: &Model) -> Checked {
         require(is_named && is("Degraded", "True"), 5, "an unusable certificate is not reported", says("Degraded"))?;
     }
     let needs_attention = is("Degraded", "True") || is("Stalled", "True");
-    let unhealthy = model.brokers.metadata.voters.iter().find(|it| !model.is_in_sync(it));
+    let unhealthy = model.brokers.joined.iter().find(|it| !model.is_in_sync(it));
     require(unhealthy.is_none() || needs_attention, 5, "an unhealthy member is not reported", says("Ready"))?;
     if is("Ready", "True") {
         let down = model.members().into_iter().find(|it| !model.responds(it) || !model.is_pod_ready(it));

@@ -21,12 +21,12 @@ fn lost_since(model: &Model, member: &str) -> Option<i64> {
 }
 
 pub fn check(model: &Model) -> Checked {
-    let voters = &model.brokers.metadata.voters;
-    let lost: Vec<(&String, i64)> = voters.iter().filter_map(|it| Some((it, lost_since(model, it)?))).collect();
+    let members = &model.brokers.joined;
+    let lost: Vec<(&String, i64)> = members.iter().filter_map(|it| Some((it, lost_since(model, it)?))).collect();
     let Some(since) = lost.iter().map(|(_, since)| *since).min() else { return Ok(()) };
     let is_lost = |member: &str| lost.iter().any(|(it, _)| *it == member);
     // zones.md: all other members must be up, and every group must have its quorum.
-    let are_others_up = voters.iter().all(|it| is_lost(it) || (model.is_in_sync(it) && model.operator_reaches(it)));
+    let are_others_up = members.iter().all(|it| is_lost(it) || (model.is_in_sync(it) && model.operator_reaches(it)));
     let have_quorum = model.brokers.groups().iter().all(|group| group.has_majority(|voter| model.votes(voter)));
     let is_halted = is_set(model, "paused") || is_set(model, "hibernate") || model.has_handed_over();
     if !are_others_up || !have_quorum || is_halted || model.has_dead_webhook() {

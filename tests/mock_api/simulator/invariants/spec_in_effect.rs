@@ -11,20 +11,20 @@ use crate::{
 
 /// A part of the spec that is not in effect.
 pub fn unmet(model: &Model) -> Option<String> {
-    let (spec, voters) = (&model.git.spec, &model.brokers.metadata.voters);
+    let (spec, members) = (&model.git.spec, &model.brokers.joined);
     if is_set(model, "hibernate") {
         // Kubernetes keeps the pod of a replaced member until its node returns.
         let is_stranded = |member: &String| model.is_on_stopped_node(member) && !model.members().contains(member);
         return model.pods.keys().find(|it| !is_stranded(it)).map(|member| format!("{member} has a pod"));
     }
-    if Some(voters.len() as u64) != spec["members"].as_u64().or(Some(3)) && !is_set(model, "paused") {
-        return Some(format!("the members are {voters:?}"));
+    if Some(members.len() as u64) != spec["members"].as_u64().or(Some(3)) && !is_set(model, "paused") {
+        return Some(format!("the members are {members:?}"));
     }
-    let factor = spec["replication"]["factor"].as_u64().filter(|factor| *factor <= voters.len() as u64);
+    let factor = spec["replication"]["factor"].as_u64().filter(|factor| *factor <= members.len() as u64);
     if factor.is_some_and(|factor| factor != model.brokers.factor as u64) {
         return Some(format!("the factor is {}", model.brokers.factor));
     }
-    voters.iter().find_map(|member| Some(format!("{member} lacks its {}", unmet_of(model, member)?)))
+    members.iter().find_map(|member| Some(format!("{member} lacks its {}", unmet_of(model, member)?)))
 }
 
 fn unmet_of(model: &Model, member: &str) -> Option<&'static str> {

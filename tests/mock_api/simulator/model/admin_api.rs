@@ -72,7 +72,7 @@ impl Model {
         let mut health = Health {
             cluster_id: brokers.id.clone(),
             cluster_epoch: 1,
-            machine_version: Some(13),
+            machine_version: Some(14),
             holds_machine_version: process.holds_machine_version,
             rabbitmq_compatibility: compatibility.cloned().flatten(),
             state: MemberState::Started,
@@ -134,7 +134,7 @@ impl Model {
     /// The archive is healthy, and has a new point for each change of the spec. Its backups and hand-overs are those of
     /// the fake brokers.
     fn archive(&self, member: &str) -> ArchiveStatus {
-        let mut known = self.brokers.metadata.voters.iter().filter_map(|it| self.fakes.get(it)?.archive);
+        let mut known = self.brokers.joined.iter().filter_map(|it| self.fakes.get(it)?.archive);
         ArchiveStatus {
             url: text(&self.git.spec["archive"]["store"]["url"]).into(),
             state: ArchiveState::Healthy,
@@ -176,7 +176,7 @@ impl Model {
         self.fakes.set_password(&request.user.name, &request.user.password);
         self.invite(&request.members);
         request.members.iter().for_each(|it| self.admit_member(&it.name));
-        self.brokers.queue.voters = self.brokers.metadata.voters.iter().take(self.brokers.factor).cloned().collect();
+        self.brokers.queue.voters = self.brokers.joined.iter().take(self.brokers.factor).cloned().collect();
         Ok(())
     }
 

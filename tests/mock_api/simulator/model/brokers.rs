@@ -15,6 +15,8 @@ pub struct Brokers {
     pub members: Vec<Member>,
     pub factor: usize,
     pub min_in_sync: usize,
+    /// The members with a replica of the metadata, whether they vote or not.
+    pub joined: Vec<String>,
     pub metadata: Group,
     pub queue: Group,
     /// Disks that have joined, including those of members that have left.
@@ -52,7 +54,7 @@ impl Brokers {
     }
 
     pub fn has_joined(&self, member: &str) -> bool {
-        self.metadata.has(member)
+        self.joined.iter().any(|it| it == member)
     }
 
     pub fn is_leaving(&self, member: &str) -> bool {
@@ -70,7 +72,7 @@ impl Model {
     }
 
     fn is_connected(&self, member: &str) -> bool {
-        self.responds(member) && (self.link(member) == Link::Open || self.brokers.metadata.voters == [member])
+        self.responds(member) && (self.link(member) == Link::Open || self.brokers.joined == [member])
     }
 
     /// Can the member acknowledge a write, however late?
@@ -80,7 +82,7 @@ impl Model {
     }
 
     pub fn is_in_sync(&self, member: &str) -> bool {
-        let lags = self.faults.lagging.contains(member) && self.brokers.metadata.voters.len() > 1;
+        let lags = self.faults.lagging.contains(member) && self.brokers.joined.len() > 1;
         self.votes(member) && !lags && self.process(member).is_some_and(|it| it.catching_up == 0)
     }
 
@@ -110,7 +112,7 @@ impl Model {
 
     /// The alarms that block the cluster's publishers.
     pub fn alarms(&self) -> Vec<Alarm> {
-        self.brokers.metadata.voters.iter().filter(|it| self.votes(it)).filter_map(|it| self.alarm(it)).collect()
+        self.brokers.joined.iter().filter(|it| self.votes(it)).filter_map(|it| self.alarm(it)).collect()
     }
 
     pub(super) fn admit_member(&mut self, name: &str) {
@@ -120,7 +122,36 @@ impl Model {
             && self.brokers.used_disks.insert(disk)
         {
             member.id = Some(id);
-            self.brokers.metadata.voters.push(name.into());
+            self.brokers.joined.push(name.into());
+            if self.brokers.metadata.voters.len() < 3 {
+                self.brokers.metadata.voters.push(name.into());
+            }
+        }
+    }
+
+    /// As in real brokers, three or four members have three voters, and more have five once five of them run. The
+    /// voters change only if their number is wrong, one of them leaves, or others span the zones better.
+    fn choose_voters(&mut self) {
+        let Brokers { members, metadata, .. } = &self.brokers;
+        let staying = Vec::from_iter(members.iter().filter(|it| it.id.is_some() && !it.is_leaving));
+        let running = staying.iter().filter(|it| self.votes(&it.name)).count();
+        let has_five = staying.len() >= 5 && running.max(metadata.voters.len()) >= 5;
+        let wanted = if has_five { 5 } else { staying.len().min(3) };
+        let crowd = |of: &Member, among: &[&Member]| among.iter().filter(|it| it.zone == of.zone).count();
+        let mut chosen: Vec<&Member> = Vec::new();
+        while chosen.len() < wanted {
+            let rank = |it: &&Member| (!self.votes(&it.name), crowd(it, &chosen), !metadata.has(&it.name));
+            chosen.extend(staying.iter().copied().filter(|it| !chosen.contains(it)).min_by_key(rank));
+        }
+        let kept = Vec::from_iter(staying.iter().copied().filter(|it| metadata.has(&it.name)));
+        let fullest_zone = |voters: &[&Member]| voters.iter().map(|it| crowd(it, voters)).max();
+        let is_due =
+            metadata.voters.len() != wanted || kept.len() != wanted || fullest_zone(&chosen) < fullest_zone(&kept);
+        let next = Group { voters: chosen.iter().map(|it| it.name.clone()).collect(), leader: None };
+        let have_caught_up = next.voters.iter().all(|it| metadata.has(it) || self.votes(it));
+        if is_due && have_caught_up && next.has_majority(|voter| self.votes(voter)) {
+            self.brokers.metadata.voters = next.voters;
+            self.brokers.metadata.voters.sort();
         }
     }
 
@@ -132,6 +163,7 @@ impl Model {
                     self.admit_member(name);
                 }
             }
+            self.choose_voters();
             self.finish_removals();
             self.place_replicas();
             if !self.is_slow {
@@ -174,16 +206,12 @@ impl Model {
         }
     }
 
-    /// As in real brokers, a member is dropped only if the others keep a quorum.
+    /// As in real brokers, a member is dropped only once it votes in no group.
     fn finish_removals(&mut self) {
         let Brokers { members, queue, metadata, .. } = &self.brokers;
-        let Some(name) = members.iter().find(|it| it.is_leaving && !queue.has(&it.name)).map(|it| it.name.clone())
-        else {
-            return;
-        };
-        let rest = Group { voters: metadata.voters.iter().filter(|it| **it != name).cloned().collect(), leader: None };
-        if rest.has_majority(|voter| self.votes(voter)) {
-            self.brokers.metadata.voters = rest.voters;
+        let has_left = |it: &&Member| it.is_leaving && !queue.has(&it.name) && !metadata.has(&it.name);
+        if let Some(name) = members.iter().find(has_left).map(|it| it.name.clone()) {
+            self.brokers.joined.retain(|it| *it != name);
             self.brokers.members.retain(|it| it.name != name);
         }
     }
