@@ -58,6 +58,10 @@ regressions! {
     // Invariant 4.
     a_bad_image_does_not_keep_a_lost_member_from_being_replaced:
         [REPAIRS, Settle, DeleteNode(0), Run(3), Edit("image: 'broker:absent'"), Settle];
+    a_lost_member_and_its_lost_successor_are_both_replaced:
+        [REPAIRS, Settle, Replace(2), Run(4), StopZone(3), Settle];
+    two_lost_members_of_four_are_replaced_if_the_others_have_quorum:
+        [REPAIRS, Edit("members: 4"), Settle, DeleteNode(3), DeleteNode(1), Settle];
     a_cordon_holds_back_no_repair: [REPAIRS, Settle, DeleteNode(1), Cordon(2), Settle];
     a_repair_goes_before_a_replacement_that_waits_for_a_node:
         [REPAIRS, Settle, FillZone(1), Replace(1), Settle, BreakDisk(0), Settle];

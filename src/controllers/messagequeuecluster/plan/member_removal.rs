@@ -129,8 +129,9 @@ fn next_step(
     }
     let recorded = status.leaving_member().filter(|number| cluster.members.contains(number));
     let due = member_replacement::due(cluster, observed).filter(|_| !observed.is_new(status));
+    let urgent = member_replacement::lost_successor(cluster, status, observed).or(due);
     if let Some(step) =
-        recorded.zip(due).and_then(|(current, due)| give_way(cluster, status, observed, roll, current, due))
+        recorded.zip(urgent).and_then(|(current, urgent)| give_way(cluster, status, observed, roll, current, urgent))
     {
         return step;
     }
@@ -245,7 +246,8 @@ fn give_way(
     let stuck = status.successor().filter(|it| member_replacement::cannot_start(cluster, observed, *it));
     let can_be_undone = observed.membership_state(&name) == MembershipState::Member && observed.has_joined(&name);
     let is_other = urgent != current && Some(urgent) != stuck;
-    let goes_first = is_other && is_repair(urgent) && (!is_repair(current) || stuck.is_some());
+    let is_held_up = stuck.is_some() || status.successor() == Some(urgent);
+    let goes_first = is_other && is_repair(urgent) && (!is_repair(current) || is_held_up);
     if !can_be_undone || !goes_first || removal_blocker(cluster, observed, roll, urgent).is_some() {
         return None;
     }
@@ -406,7 +408,7 @@ pub fn removal_blocker(
         return Some(found.message);
     }
     let members: Vec<u32> = cluster.members.iter().copied().filter(has_joined).collect();
-    let lost = match member_replacement::lost(&members, observed) {
+    let lost = match member_replacement::lost(&cluster.names, &members, observed) {
         Ok(lost) => lost,
         Err(why) => return Some(why.to_string()),
     };

@@ -14,7 +14,10 @@ use super::{
     priority::{self, Work},
     storage_class_change,
 };
-use crate::{api::v1alpha1::MessageQueueClusterStatus, formats::pluralize::counted};
+use crate::{
+    api::v1alpha1::{MessageQueueClusterStatus, Names},
+    formats::pluralize::counted,
+};
 
 /// Begins the reason of a replacement on request, also that which 0.5.0 has recorded.
 const ON_REQUEST: &str = "the annotation ";
@@ -34,6 +37,15 @@ pub fn due(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<u32
         (Work::ChangeStorageClass, _) => storage_class_change::next(cluster, observed),
         (_, number) => Some(number),
     })
+}
+
+/// The successor, if it has joined and is lost since. It is replaced first: the replicas that it is to get could not move.
+pub fn lost_successor(
+    cluster: &ValidatedCluster,
+    status: &MessageQueueClusterStatus,
+    observed: &ObservedCluster,
+) -> Option<u32> {
+    status.successor().filter(|it| observed.lost.contains_key(it) && observed.has_joined(&cluster.names.pod(*it)))
 }
 
 /// Says that a user has asked for the member's replacement; None if nobody has.
@@ -97,11 +109,15 @@ pub struct QuorumLost {
 }
 
 /// The lost members among `members`. Removals of other members do not wait for them. Fails if the members that are left
-/// are no majority, because removals then have to wait.
-pub fn lost(members: &[u32], observed: &ObservedCluster) -> Result<BTreeSet<u32>, QuorumLost> {
+/// are no quorum, because removals then have to wait. Half of an even number can be one, since one member does not vote.
+pub fn lost(names: &Names, members: &[u32], observed: &ObservedCluster) -> Result<BTreeSet<u32>, QuorumLost> {
     let lost: BTreeSet<u32> = members.iter().copied().filter(|number| observed.is_given_up(*number)).collect();
     let left = members.len() - lost.len();
-    match 2 * left > members.len() {
+    let has_quorum_without_them = observed.metadata_leader().is_some_and(|(_, leader)| {
+        let is_heard = |number: &u32| leader.members.iter().any(|it| it.live && it.name == names.pod(*number));
+        !lost.iter().any(is_heard)
+    });
+    match 2 * left > members.len() || (2 * left == members.len() && has_quorum_without_them) {
         true => Ok(lost),
         false => Err(QuorumLost { left, members: members.len() }),
     }
