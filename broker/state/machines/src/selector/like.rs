@@ -3,6 +3,8 @@
 //! A pattern is split at each `%`. Its first and last parts are anchored. Each part between them takes its leftmost
 //! match, which leaves the most for the others.
 
+use super::expression::MAX_SEARCHES;
+
 /// These stand for `%` and `_`. UTF-8 has no such bytes.
 const ANY_TEXT: u8 = 0xff;
 const ANY_CHARACTER: u8 = 0xfe;
@@ -29,7 +31,7 @@ impl Pattern {
         self.0.split(|byte| *byte == ANY_TEXT)
     }
 
-    /// How often a match may read the whole text.
+    /// What the pattern counts towards the limits: at least how often a match may read the whole text.
     pub(super) fn searches(&self) -> usize {
         let mut inner = self.parts();
         inner.next_back();
@@ -63,9 +65,30 @@ fn before_suffix<'a>(text: &'a [u8], part: &[u8]) -> Option<&'a [u8]> {
     })
 }
 
+/// Reads the text once (the shift-and algorithm): bit `n` of `matched` says that the first `n + 1` bytes of the part end
+/// here.
+fn after_first_match_with_wildcards<'a>(text: &'a [u8], part: &[u8]) -> Option<&'a [u8]> {
+    const _: () = assert!(MAX_SEARCHES <= u64::BITS as usize, "such a part has at most that many bytes");
+    let mut places = [0_u64; 256];
+    part.iter().enumerate().for_each(|(at, byte)| places[usize::from(*byte)] |= 1 << at);
+    let (wildcards, last) = (places[usize::from(ANY_CHARACTER)], 1 << (part.len() - 1));
+    let (mut matched, mut continued) = (0_u64, 0);
+    for (at, byte) in text.iter().enumerate() {
+        continued = if byte & 0xc0 == 0x80 && continued < 3 { continued + 1 } else { 0 };
+        // A wildcard takes the rest of its character too.
+        let staying = if continued > 0 { matched & wildcards } else { 0 };
+        matched = ((matched & !staying) << 1 | 1) & (places[usize::from(*byte)] | wildcards) | staying;
+        if matched & last != 0 {
+            let rest = &text[at + 1..];
+            return Some(if wildcards & last != 0 { &rest[continuations(rest.iter())..] } else { rest });
+        }
+    }
+    None
+}
+
 fn after_first_match<'a>(text: &'a [u8], part: &[u8]) -> Option<&'a [u8]> {
     match part.contains(&ANY_CHARACTER) {
-        true => (0..text.len()).find_map(|start| after_prefix(&text[start..], part)),
+        true => after_first_match_with_wildcards(text, part),
         false => memchr::memmem::find(text, part).map(|start| &text[start + part.len()..]),
     }
 }
