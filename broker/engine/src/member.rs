@@ -448,6 +448,12 @@ impl Member {
                 &mut self.cluster,
                 &self.cx,
             );
+            self.clients.stalled_subscribers.tick(
+                self.leaders.transient_machine(),
+                &mut self.clients.connections,
+                &self.cluster,
+                &mut self.cx,
+            );
             self.clients.tick_hang_ups(&mut self.cluster, &mut self.cx);
             self.clients.consumer_context().tick_timeouts(&mut self.cluster, &mut self.cx);
             self.clients.publishers.tick_replies(&mut self.clients.connections, &self.cluster, &mut self.cx);

@@ -19,7 +19,14 @@ pub(super) fn vhosts_with_groups(vhosts: &Vhosts, metadata: Option<&MetaMachine>
 /// Those that the user could list as a Kafka client.
 pub(super) fn visible_groups(user: &Identity, vhost: &str, mut groups: Vec<String>, meta: &MetaMachine) -> Vec<String> {
     let gate = Gate::new(meta, user, vhost).over_kafka(KafkaLogin::Authenticated);
-    let view = View { meta, vhost, catalog: &Catalog::default(), gate, defaults: &Default::default() };
+    let view = View {
+        meta,
+        vhost,
+        catalog: &Catalog::default(),
+        checked: &Default::default(),
+        gate,
+        defaults: &Default::default(),
+    };
     groups.retain(|group| view.lists_group(group));
     groups
 }

@@ -53,7 +53,7 @@ pub(super) fn put_topic(
     let gate = Gate::new(meta, user, &vhost);
     gate.admit(Operation::Declare, Resource::Name(&name))?;
     let defaults = &defaults.unwrap_or(cx.config.topic_defaults);
-    let view = View { meta, vhost: &vhost, catalog: &Catalog::default(), gate, defaults };
+    let view = View { meta, vhost: &vhost, catalog: &Catalog::default(), checked: &Default::default(), gate, defaults };
     let shape = RequestedTopic { partitions, replicas, settings: checked_settings(config, meta)? };
     let planned = view.creation_or_change(&name, shape).map_err(|failure| {
         bad(failure.text.unwrap_or_else(|| format!("the user may not configure the partitions of topic '{name}'")))

@@ -52,6 +52,7 @@ pub(crate) struct Clients {
     pub(crate) local_replicas: consumers::local_replica_reads::LocalPayloadCache,
     pub(crate) streams: Streams,
     pub(crate) temporary_queues: adapters::openwire_advisories::TemporaryQueueWatch,
+    pub(crate) stalled_subscribers: connections::stalled_subscribers::StalledSubscribers,
     pub(crate) mqtt: MqttSessions,
     pub(crate) jms_client_ids: adapters::jms::client_ids::ClientIds,
     missing_dlq_warnings: adapters::jms::default_dlq::MissingDlqWarnings,

@@ -39,8 +39,15 @@ impl Kafka {
     fn evict(&mut self, conn: ConnId, why: &CloseReason, clients: &mut Clients, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(connection) = self.connections.get_mut(&conn) else { return };
         self.touched.insert(conn);
-        let serving =
-            &mut RequestContext { conn, user: connection.user(), shared: &mut self.shared, clients, cluster, cx };
+        let serving = &mut RequestContext {
+            conn,
+            user: connection.user(),
+            checked: Default::default(),
+            shared: &mut self.shared,
+            clients,
+            cluster,
+            cx,
+        };
         connection.close(why, serving);
         connection.recharge(conn, serving.shared, serving.clients, serving.cx.now);
     }

@@ -18,6 +18,7 @@ use holdfast_machines::codec::Pieces;
 use holdfast_machines::meta::MetaReply;
 use holdfast_machines::queue::QueueReply;
 use holdfast_machines::time::{Duration, Instant};
+use holdfast_session::Turn;
 
 use super::access_requests::PendingAccessRequest;
 use super::batch_size_limits::{limits_of, max_received_bytes};
@@ -42,7 +43,7 @@ use super::request_context::{KafkaShared, RequestContext, User};
 use super::topic_requests::PendingTopicRequest;
 use super::transaction_verification::PendingVerification;
 use crate::clients::Clients;
-use crate::clients::connections::non_amqp_connections::RawConnectionEvent;
+use crate::clients::connections::non_amqp_connections::{RawConnectionEvent, enter_turn, leave_turn};
 use crate::io::kafka_background_jobs::{ClientJob, Job, KafkaJob, Work};
 use crate::io::listener_settings::ListenerClient;
 use crate::io::{ConnId, Output, Severity};
@@ -123,6 +124,15 @@ impl State {
 }
 
 impl Slot {
+    /// What the request counts in its connection's turn, before its handler adds to that.
+    fn work(&self) -> usize {
+        let is_fetch = matches!(&self.state, State::Waiting(request) if matches!(**request, Request::Fetch(_)));
+        match self.state.is_produce() || is_fetch {
+            true => Turn::CALL + self.header.elements,
+            false => 4 * Turn::CALL + 8 * self.header.elements,
+        }
+    }
+
     fn input_bytes(&self) -> usize {
         match &self.state {
             // Its batches count as unconfirmed.
@@ -152,6 +162,7 @@ fn needs_scheduling(header: &Header, request: &Request, last_pattern: Option<&St
 /// Many requests may have begun while there was capacity, and waited for another member. Their responses cannot wait.
 fn count_response(bytes: usize, context: &mut RequestContext<'_>) -> Result<(), CloseReason> {
     if bytes <= SMALL_RESPONSE_BYTES {
+        context.turn().inspect(|turn| turn.spend(bytes / RESPONSE_BYTES_PER_ELEMENT));
         return Ok(());
     }
     context.count_work(bytes / RESPONSE_BYTES_PER_ELEMENT);
@@ -317,7 +328,10 @@ impl Connection {
 
     /// Does all that can be done now.
     pub(super) fn pump(&mut self, event: Option<RawConnectionEvent>, context: &mut RequestContext<'_>) {
-        if let Err(why) = self.go_on(event, context) {
+        enter_turn(context.conn, &mut context.clients.connections);
+        let result = self.go_on(event, context);
+        leave_turn(context.conn, &mut context.clients.connections);
+        if let Err(why) = result {
             self.close(&why, context);
         } else if self.is_over(context.cx.now) {
             self.audit_unfinished(context);
@@ -350,7 +364,7 @@ impl Connection {
             _ if self.is_closing => return Ok(()),
             Some(RawConnectionEvent::Authenticated(is_accepted)) => self.login.authenticated(is_accepted, context)?,
             Some(RawConnectionEvent::Opened(result)) => self.login.opened(result, context)?,
-            None => {}
+            Some(RawConnectionEvent::Resumed) | None => {}
         }
         if context.cluster.takes_requests(context.cx) {
             self.login.check(context)?;
@@ -393,6 +407,7 @@ impl Connection {
         let may_fall_behind = || context.shared.budgets.admits_output(&context.user.holder, &context.cx.config.budgets);
         let backlog = context.backlog();
         !self.login.is_in_progress()
+            && context.turn().is_none_or(|turn| !turn.is_over())
             && (backlog == 0 || (backlog < MAX_BACKLOG_BYTES && may_fall_behind()))
             && self.slots.back().is_none_or(may_follow)
     }
@@ -414,6 +429,7 @@ impl Connection {
             return self.login.authenticate(None, &frame, context).map(|()| false);
         }
         let slot = self.decode(frame, self.arrival.agreed_ms(context.cluster, context.cx), context)?;
+        context.turn().inspect(|turn| turn.spend(slot.work()));
         self.slots.push_back(slot);
         Ok(true)
     }

@@ -20,6 +20,9 @@ use crate::peer_protocol::kafka::{KafkaQuery, QueryResponse};
 use crate::peer_protocol::raft_group_ids::group_of;
 use crate::peer_protocol::stream_reads::StreamId;
 
+/// So much of a coordinator's response is one unit of a connection's turn.
+const COORDINATOR_BYTES_PER_UNIT: usize = 8;
+
 /// The pattern of a heartbeat, which another thread matches.
 #[derive(Default)]
 enum Pattern {
@@ -179,6 +182,8 @@ impl ForwardedRequest {
             }
             return alone(Code::NOT_COORDINATOR);
         };
+        // It was made, and is now decoded and filtered, however little of it the client may see.
+        context.turn().inspect(|turn| turn.spend(frame.len() / COORDINATOR_BYTES_PER_UNIT));
         let Ok(mut response) = Response::decode(frame, header) else { return alone(Code::UNKNOWN_SERVER_ERROR) };
         if let Response::ConsumerGroupHeartbeat(_) = response {
             *pattern = subscribed;

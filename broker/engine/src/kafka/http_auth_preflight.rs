@@ -21,7 +21,14 @@ fn are_decided(context: &mut RequestContext<'_>, checks: impl FnOnce(&View<'_>))
     let (Some(delegation), Some(meta)) = (user.identity.delegation(), cluster.metadata()) else { return true };
     let gate = Gate::new(meta, &user.identity, &user.vhost);
     http_authorization::preflight(*conn, delegation, cx, |cx| {
-        checks(&View { meta, vhost: &user.vhost, catalog: &shared.catalog, gate, defaults: &cx.config.topic_defaults })
+        checks(&View {
+            meta,
+            vhost: &user.vhost,
+            catalog: &shared.catalog,
+            checked: &Default::default(),
+            gate,
+            defaults: &cx.config.topic_defaults,
+        })
     })
 }
 

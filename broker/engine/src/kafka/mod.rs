@@ -258,7 +258,18 @@ impl Kafka {
             let Some(connection) = self.connections.get_mut(&conn) else { continue };
             self.awake.insert(conn);
             let user = connection.user();
-            connection.pump(notice, &mut RequestContext { conn, user, shared: &mut self.shared, clients, cluster, cx });
+            connection.pump(
+                notice,
+                &mut RequestContext {
+                    conn,
+                    user,
+                    checked: Default::default(),
+                    shared: &mut self.shared,
+                    clients,
+                    cluster,
+                    cx,
+                },
+            );
             if !connection.is_logging_in() && self.hung_up.remove(&conn) {
                 clients.client_hung_up(conn, cluster, cx);
             }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use holdfast_access::{Gate, Identity, KafkaLogin, Permitted};
 use holdfast_kafka::Code;
 use holdfast_kafka::audit::{Event, abridged};
-use holdfast_kafka::topics::{Catalog, View};
+use holdfast_kafka::topics::{Catalog, CheckedTopics, View};
 use holdfast_machines::{Machine, MachineVersion};
+use holdfast_session::Turn;
 
 use super::close_reason::CloseReason;
 use super::cluster_memory_per_user::Usage;
@@ -65,6 +66,7 @@ pub(super) struct User {
 pub(super) struct RequestContext<'a> {
     pub conn: ConnId,
     pub user: User,
+    pub checked: CheckedTopics,
     pub shared: &'a mut KafkaShared,
     pub clients: &'a mut Clients,
     pub cluster: &'a mut Cluster,
@@ -76,7 +78,17 @@ impl RequestContext<'_> {
     pub(super) fn viewing<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> Option<T> {
         let (meta, vhost) = (self.cluster.metadata()?, &*self.user.vhost);
         let gate = Gate::new(meta, &self.user.identity, vhost).over_kafka(self.user.login);
-        Some(look(&View { meta, vhost, catalog: &self.shared.catalog, gate, defaults: &self.cx.config.topic_defaults }))
+        // Each check notes its open questions for the HTTP back end, so none may be skipped.
+        let fresh = CheckedTopics::default();
+        let checked = if self.user.identity.delegation().is_some() { &fresh } else { &self.checked };
+        Some(look(&View {
+            meta,
+            vhost,
+            catalog: &self.shared.catalog,
+            checked,
+            gate,
+            defaults: &self.cx.config.topic_defaults,
+        }))
     }
 
     /// Finds a partition's stream, if the user has the permission that a request of type `R` needs.
@@ -142,6 +154,11 @@ impl RequestContext<'_> {
         self.clients.connections.endpoint(self.conn)?.audit(AuditLevel::Changes, "", self.cx).map(Arc::new)
     }
 
+    /// `None` once the socket is gone.
+    pub(super) fn turn(&self) -> Option<&Turn> {
+        self.clients.connections.raw.get(self.conn).map(|raw| &raw.turn)
+    }
+
     pub(super) fn may_work(&self) -> bool {
         self.shared.budgets.may_work(&self.user.holder, &self.cx.config.budgets)
     }
@@ -157,6 +174,7 @@ impl RequestContext<'_> {
 
     pub(super) fn count_work(&mut self, elements: usize) {
         self.shared.budgets.work.add(&self.user.holder, elements);
+        self.turn().inspect(|turn| turn.spend(elements));
     }
 
     /// Finding all topics visits every queue, however few of them the client may see.

@@ -14,6 +14,10 @@ use crate::command_waiters::Waiter;
 const COMMAND_BYTES: usize = 2 << 10;
 /// What a command counts as, in elements of a request. Every member stores and applies it.
 const COMMAND_WORK: usize = 250;
+/// The same for checking a partition, also if the request only validates or is refused.
+const PARTITION_WORK: usize = 4;
+/// A request that creates more is planned in several runs, between which its user may have to wait.
+const MAX_PARTITIONS_AT_ONCE: usize = 2_000;
 
 pub(super) struct PendingTopicRequest {
     pub request: Request,
@@ -69,7 +73,19 @@ impl PendingTopicRequest {
         }
         let mut planned = 0;
         while self.awaited == 0 {
+            if self.changes.is_incomplete() && !context.may_work_or_enqueue() {
+                return None;
+            }
+            self.changes.begin_run(MAX_PARTITIONS_AT_ONCE);
             let response = context.viewing(|view| view.respond(&self.request, header, own, &mut self.changes))?;
+            let partitions = self.changes.planned_partitions() + context.shared.catalog.take_inspected();
+            if partitions > 0 {
+                context.count_work(partitions * PARTITION_WORK);
+            }
+            if self.changes.is_incomplete() {
+                context.count_work(header.elements);
+                continue;
+            }
             if self.changes.pending.is_empty() {
                 for (item, name) in &self.created {
                     context.audit(Event::new(CREATE, name, self.changes.code_of(*item)));

@@ -23,6 +23,7 @@ mod exclusive_queue_flush;
 mod in_flight;
 mod number_set;
 mod park_undeliverable;
+mod routing_budget;
 mod sender;
 mod target_backlogs;
 mod transient_queues;
@@ -37,7 +38,7 @@ use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::meta::{DEFAULT_DLQ, DeadLetterTarget, MetaMachine, SCHEDULED_QUEUE};
 use holdfast_machines::queue::{DeadLetter, DeathReason, QueueCapacity, QueueCommand, QueueMachine, QueueReply, Span};
 use holdfast_machines::time::{Duration, Instant};
-use holdfast_machines::{Machine, MachineVersion, Publication};
+use holdfast_machines::{Candidate, Effort, Machine, MachineVersion, Publication};
 use in_flight::{InFlightDeadLetters, StoredDeadLetter};
 use target_backlogs::Backlog;
 use x_death_headers::Death;
@@ -140,9 +141,19 @@ pub(crate) struct DeadLetters {
     next_look: Instant,
     attempts: u64,
     missing_queues: default_queue::MissingQueues,
+    routing: routing_budget::RoutingBudget,
 }
 
 impl DeadLetters {
+    pub(super) fn end_round(&mut self) {
+        self.due.extend(self.routing.end_round());
+    }
+
+    /// The past, if letters wait only for the next round.
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        self.routing.wants_round().then(Instant::default)
+    }
+
     /// Makes this member check the dead letters of a group soon.
     pub(crate) fn schedule_check(&mut self, group: RaftGroupId) {
         self.groups.entry(group).or_default();
@@ -238,7 +249,7 @@ impl DeadLetters {
 
     fn is_full(&self, group: RaftGroupId) -> bool {
         let own = self.groups.get(&group).map_or(0, |letters| letters.in_flight.bytes());
-        own >= OWN_BYTES || (own > 0 && self.bytes >= IN_FLIGHT_BYTES)
+        own >= OWN_BYTES || (own > 0 && self.bytes >= IN_FLIGHT_BYTES) || self.routing.is_used_up(group)
     }
 
     /// Tells whether a letter must be published now. It must not if it is under way, about to be parked, or
@@ -344,7 +355,8 @@ impl Leaders {
         cx: &mut Cx,
     ) -> Result<RouteOutcome, ContentUnavailable> {
         let message = self.content(group, letter.message, cluster, cx)?;
-        let draw = letter.own_number();
+        let effort = &Effort::new(usize::MAX, None);
+        let attempt = RoutingAttempt { draw: letter.own_number(), effort };
         let meta = cluster.metadata().ok_or(ContentUnavailable::Lost)?;
         let Some(info) = meta.queue(letter.queue) else {
             return Ok(RouteOutcome::Unroutable(format!("their queue ({}) is being deleted", letter.queue)));
@@ -358,9 +370,10 @@ impl Leaders {
         }
         if let Some(exchange) = meta.delayed_exchange(letter.queue) {
             let (message, found) = match info.name == SCHEDULED_QUEUE {
-                true => delayed_messages::scheduled(meta, &info.vhost, message, draw),
-                false => delayed_messages::routed(meta, &info.vhost, exchange, message, draw),
+                true => delayed_messages::scheduled(meta, &info.vhost, message, attempt),
+                false => delayed_messages::routed(meta, &info.vhost, exchange, message, attempt),
             };
+            self.dead_letters.routing.spend(group, effort);
             return Ok(RouteOutcome::To(Route { message, targets: targets_of(meta, found), ..Route::default() }));
         }
         let of = || format!("queue '{}' in vhost '{}'", info.name, info.vhost);
@@ -391,7 +404,8 @@ impl Leaders {
         } else {
             CcRoutingKeys::of(&dead.headers).unwrap_or_default()
         };
-        let mut found = routes_of(meta, &info.vhost, exchange, &dead.message, &dead.headers, &copies, draw);
+        let mut found = routes_of(meta, &info.vhost, exchange, &dead.message, &dead.headers, &copies, attempt);
+        self.dead_letters.routing.spend(group, effort);
         found.retain(|queue| {
             let goes_round = |name: &str| letter.reason != DeathReason::Rejected && dead.is_cycle(name);
             meta.queue(*queue).is_some_and(|target| !goes_round(&target.name))
@@ -575,6 +589,13 @@ impl DeadLetterPublisher<'_> {
     }
 }
 
+#[derive(Clone, Copy)]
+struct RoutingAttempt<'a> {
+    /// See [`Publication::draw`].
+    draw: u64,
+    effort: &'a Effort,
+}
+
 /// The queues to which an exchange routes the message; none if there is no such exchange.
 fn routes_of(
     meta: &MetaMachine,
@@ -583,7 +604,7 @@ fn routes_of(
     message: &Message,
     headers: &FieldTable,
     copies: &CcRoutingKeys,
-    draw: u64,
+    RoutingAttempt { draw, effort }: RoutingAttempt<'_>,
 ) -> Vec<QueueId> {
     let mut keys: Vec<&[u8]> = vec![&message.routing_key];
     keys.extend(copies.keys.iter().map(|key| key.as_ref()));
@@ -594,7 +615,7 @@ fn routes_of(
         routing_keys: &keys,
         headers: &|| arguments_of(headers),
         property: &|name| property_of(&properties, name),
-        candidate: holdfast_machines::Candidate::of(&properties),
+        candidate: Candidate { effort: Some(effort), ..Candidate::of(&properties) },
         draw,
         by_broker: true,
     };

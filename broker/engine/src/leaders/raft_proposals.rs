@@ -274,7 +274,12 @@ impl Leaders {
 
     /// When the entries that wait must be proposed, or searches go on.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.linger.until().into_iter().chain(self.searches.next_deadline()).min()
+        self.linger
+            .until()
+            .into_iter()
+            .chain(self.searches.next_deadline())
+            .chain(self.dead_letters.next_deadline())
+            .min()
     }
 
     fn propose_entry(&mut self, group: RaftGroupId, cluster: &mut Cluster, cx: &mut Cx) {
@@ -457,6 +462,7 @@ impl Leaders {
     pub(crate) fn end_round(&mut self) {
         self.push_budget.end_round();
         self.reads.end_round();
+        self.dead_letters.end_round();
     }
 
     pub(crate) fn forget_payload(&mut self) {

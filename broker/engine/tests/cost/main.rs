@@ -3,6 +3,7 @@
 //!
 //! This is a program of its own, because it needs an allocator that counts.
 
+mod floods;
 mod load;
 mod memory_accounting;
 #[path = "../it/test_cluster/mod.rs"]

@@ -252,6 +252,7 @@ impl Outbound {
         session: &mut Session,
     ) -> Result<(), Refusal> {
         for Browsed { place, redelivered, message } in page {
+            session.turn().spend_bytes(self.selector().map_or(0, |it| it.effort(&message.properties)));
             if self.selector().is_none_or(|selector| selector.matches(&message.properties, (*redelivered).into())) {
                 self.push(
                     None,
@@ -430,9 +431,7 @@ impl Outbound {
             OutValue::Bool(is_settled),
             OutValue::Bool(has_more),
         ];
-        transport.send_transfer(lane, &fields, piece, |bytes| {
-            if is_response { session.write(bytes) } else { session.write_delivery(bytes) }
-        });
+        transport.send_transfer(lane, &fields, piece, |bytes| session.write(bytes));
         if !has_more {
             transport.parked_bytes -= payload.len();
             tag.iter().filter(|_| is_settled).for_each(|tag| session.settle(channel, *tag, Outcome::Sent));

@@ -18,7 +18,7 @@ use crate::bulk_subscriptions::Lanes;
 use crate::codec::Codec;
 use crate::connect_disconnect::Negotiated;
 use crate::delivery::Deliveries;
-use crate::durability_barrier::{Barrier, Traffic};
+use crate::durability_barrier::Barrier;
 use crate::packets_allowed_while_blocked::Blocked;
 use crate::publish::{Publishes, Receipt};
 use crate::reason_codes::{MqttError, Reason};
@@ -141,7 +141,7 @@ impl Mqtt {
     /// Sends a packet once the packet ids that were recorded before it are durable.
     pub(crate) fn respond(&mut self, packet: Packet, session: &mut Session) {
         if let Some(bytes) = self.codec.encode(packet) {
-            self.barrier.push(bytes, Traffic::Response, session);
+            self.barrier.push(bytes, session);
         }
     }
 

@@ -17,7 +17,6 @@ use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, QoS};
 
 use crate::bulk_subscriptions::Lanes;
 use crate::connection::{Mqtt, QUEUE_CHANNEL, Stage};
-use crate::durability_barrier::Traffic;
 use crate::filter_search::matching;
 use crate::message_conversion::{Stored, from_message};
 use crate::retained_searches::RetainedSearches;
@@ -228,7 +227,7 @@ impl Mqtt {
         {
             self.barrier.record(Some(PacketId::Sent(id.get(), position)));
         }
-        self.barrier.push(packet, Traffic::Delivery, session);
+        self.barrier.push(packet, session);
         Some(qos)
     }
 

@@ -12,19 +12,11 @@ use crate::connection::QUEUE_CHANNEL;
 
 const MAX_WAITING: usize = 8192;
 
-/// A client that leaves responses unread is not read either. Unread deliveries do not stop its input.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Traffic {
-    Response,
-    Delivery,
-}
-
 #[derive(Debug)]
 struct Waiting {
     /// The batch that must be stored before it leaves.
     batch: u64,
     packet: BytesMut,
-    traffic: Traffic,
 }
 
 #[derive(Debug, Default)]
@@ -59,9 +51,9 @@ impl Barrier {
     }
 
     /// Writes the packet at once if nothing is left to store.
-    pub(crate) fn push(&mut self, packet: BytesMut, traffic: Traffic, session: &mut Session) {
+    pub(crate) fn push(&mut self, packet: BytesMut, session: &mut Session) {
         self.bytes += packet.len();
-        self.waiting.push_back(Waiting { batch: self.last_batch(), packet, traffic });
+        self.waiting.push_back(Waiting { batch: self.last_batch(), packet });
         self.write(session);
     }
 
@@ -83,12 +75,9 @@ impl Barrier {
     }
 
     fn write(&mut self, session: &mut Session) {
-        while let Some(Waiting { packet, traffic, .. }) = self.waiting.pop_front_if(|it| it.batch <= self.stored) {
+        while let Some(Waiting { packet, .. }) = self.waiting.pop_front_if(|it| it.batch <= self.stored) {
             self.bytes -= packet.len();
-            match traffic {
-                Traffic::Response => session.write(&packet),
-                Traffic::Delivery => session.write_delivery(&packet),
-            }
+            session.write(&packet);
         }
     }
 

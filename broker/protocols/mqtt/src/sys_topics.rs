@@ -10,7 +10,6 @@ use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{PublishProperties, QoS};
 
 use crate::connection::{Mqtt, SYS_CHANNEL};
-use crate::durability_barrier::Traffic;
 use crate::filter_search::matching;
 use crate::topics_to_routing_keys::matches;
 
@@ -83,8 +82,7 @@ impl Mqtt {
             if let Some(packet) =
                 self.codec.encode(publish.into()).filter(|it| it.len() <= self.negotiated.max_packet_bytes)
             {
-                // It counts as a response, so that a client that reads nothing cannot ask for more and more.
-                self.barrier.push(packet, Traffic::Response, session);
+                self.barrier.push(packet, session);
             }
         }
         self.sys.due_us.take_if(|_| !is_wanted);

@@ -286,7 +286,7 @@ impl OpenWire {
             LinkEvent::TimedOut { .. } => {
                 return Err(consumer_lost("a message was not acknowledged within the consumer timeout"));
             }
-            LinkEvent::TemporaryQueues(queues) => self.temporary.update(queues, session),
+            LinkEvent::TemporaryQueues(queues) => self.temporary.update(queues),
             _ => {}
         }
         Ok(())
@@ -319,6 +319,7 @@ impl ProtocolAdapter for OpenWire {
         match event {
             Event::LoggedIn => self.logged_in(session),
             Event::Delivered { channel, tag, redelivered, message, .. } => {
+                self.temporary.advise_of_changes(session);
                 self.consumers.deliver(channel, tag, redelivered, &message, session)
             }
             Event::Link { channel, event } => self.link_event(channel, event, session)?,
@@ -336,7 +337,10 @@ impl ProtocolAdapter for OpenWire {
 
     fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal> {
         self.advance_commits(session);
-        let step = if self.must_wait(session) {
+        let step = if self.temporary.owes_advisories() && session.may_work() {
+            self.temporary.advise_next(session);
+            Step::Again
+        } else if self.must_wait(session) || self.temporary.owes_advisories() {
             Step::Waits
         } else if let Some(continuation) = self.continuation.take() {
             if let Some(refusal) = self.failure.take() {

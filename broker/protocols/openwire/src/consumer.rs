@@ -158,6 +158,7 @@ impl Consumer {
         for Browsed { place, redelivered, message } in page {
             let Some(browser) = &mut self.browser else { return };
             browser.after = Some(place);
+            session.turn().spend_bytes(browser.selector.as_ref().map_or(0, |it| it.effort(&message.properties)));
             if browser.selector.as_ref().is_none_or(|it| it.matches(&message.properties, u32::from(redelivered))) {
                 *last_number += 1;
                 self.dispatch(&message, *last_number, None, redelivered, session);
@@ -206,6 +207,6 @@ impl Consumer {
             message,
             ..Dispatch::default()
         };
-        session.write_delivery(&Command::Dispatch(dispatch).encode());
+        session.write(&Command::Dispatch(dispatch).encode());
     }
 }

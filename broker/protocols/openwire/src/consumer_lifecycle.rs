@@ -224,7 +224,7 @@ impl OpenWire {
             return Ok(Progress::Done);
         }
         if let Some(topics) = advisory_topics(&destination) {
-            return self.temporary.watch(id, topics, session).map(|()| Progress::Done);
+            return self.temporary.watch(id, topics).map(|()| Progress::Waits(Continuation::Respond));
         }
         let (channel, local) = (session.free_channel(FIRST_FREE_CHANNEL)?, id.local());
         let consumer = self.subscribe(id, destination, info, channel, session)?;

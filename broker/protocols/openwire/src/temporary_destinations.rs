@@ -6,6 +6,7 @@
 //! queues a name leads to, and lists the others under aliases.
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
@@ -32,6 +33,8 @@ struct Watcher {
     id: ConsumerId,
     topics: BTreeSet<&'static str>,
     sent: i64,
+    /// Where its first list of the existing destinations goes on. `None` after that list.
+    unlisted: Option<Bound<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -41,6 +44,9 @@ pub(crate) struct TemporaryDestinations {
     /// The stems of those that this connection has created.
     own: BTreeSet<String>,
     watchers: Vec<Watcher>,
+    /// The stems that have come or gone, of which the watchers have not been told. One that does both drops out, so a
+    /// client that reads nothing cannot make this grow for ever.
+    changed: BTreeSet<String>,
 }
 
 /// What the names of a destination's queues have in common.
@@ -71,6 +77,10 @@ pub(crate) fn advisory_topics(destination: &Destination) -> Option<BTreeSet<&'st
 }
 
 impl Watcher {
+    fn has_listed(&self, stem: &str) -> bool {
+        self.unlisted.as_ref().is_none_or(|from| matches!(from, Bound::Excluded(last) if stem <= last.as_str()))
+    }
+
     fn advise(&mut self, stem: &str, change: DestinationChange, session: &mut Session) {
         let (kind, topic, name) = match stem.strip_prefix(TEMPORARY_PREFIX).and_then(|rest| rest.split_once(':')) {
             Some(("queue", name)) => (DestinationKind::TemporaryQueue, QUEUE_ADVISORIES, name),
@@ -91,7 +101,7 @@ impl Watcher {
         };
         let (consumer, message) = (Some(self.id.clone()), Some(message.into()));
         let dispatch = Dispatch { consumer, destination, message, ..Dispatch::default() };
-        session.write_delivery(&Command::Dispatch(dispatch).encode());
+        session.write(&Command::Dispatch(dispatch).encode());
     }
 }
 
@@ -153,19 +163,12 @@ impl TemporaryDestinations {
         self.queues.by_stem.get(&stem_of(destination)).map_or(&[], Vec::as_slice)
     }
 
-    pub fn watch(
-        &mut self,
-        id: ConsumerId,
-        topics: BTreeSet<&'static str>,
-        session: &mut Session,
-    ) -> Result<(), JmsError> {
+    pub fn watch(&mut self, id: ConsumerId, topics: BTreeSet<&'static str>) -> Result<(), JmsError> {
         if self.watchers.len() >= MAX_WATCHERS {
             let text = format!("a connection has at most {MAX_WATCHERS} consumers of advisories: close one");
             return Err(Class::ResourceAllocation.error(text));
         }
-        let mut watcher = Watcher { id, topics, sent: 0 };
-        self.queues.by_stem.keys().for_each(|stem| watcher.advise(stem, DestinationChange::Add, session));
-        self.watchers.push(watcher);
+        self.watchers.push(Watcher { id, topics, sent: 0, unlisted: Some(Bound::Unbounded) });
         Ok(())
     }
 
@@ -177,16 +180,50 @@ impl TemporaryDestinations {
         self.watchers.retain(|watcher| !is_removed(&watcher.id));
     }
 
-    pub fn update(&mut self, queues: Arc<TemporaryQueues>, session: &mut Session) {
-        for stem in &queues.changed {
-            let exists = queues.by_stem.contains_key(stem);
-            let change = if exists { DestinationChange::Add } else { DestinationChange::Remove };
-            self.watchers.iter_mut().for_each(|watcher| watcher.advise(stem, change, session));
+    pub fn update(&mut self, queues: Arc<TemporaryQueues>) {
+        for stem in queues.changed.iter().filter(|_| !self.watchers.is_empty()) {
+            if !self.changed.remove(stem) {
+                self.changed.insert(stem.clone());
+            }
         }
         self.queues = queues;
     }
 
+    pub fn owes_advisories(&self) -> bool {
+        !self.changed.is_empty() || self.watchers.iter().any(|watcher| watcher.unlisted.is_some())
+    }
+
+    /// Sends the advisories about one destination.
+    pub fn advise_next(&mut self, session: &mut Session) {
+        if self.advise_of_change(session) {
+            return;
+        }
+        for watcher in &mut self.watchers {
+            let Some(from) = watcher.unlisted.take() else { continue };
+            if let Some((stem, _)) = self.queues.by_stem.range((from, Bound::Unbounded)).next() {
+                watcher.advise(stem, DestinationChange::Add, session);
+                watcher.unlisted = Some(Bound::Excluded(stem.clone())).filter(|_| session.takes_deliveries());
+            }
+        }
+    }
+
+    /// Call it before a delivery, which may name a new destination.
+    pub fn advise_of_changes(&mut self, session: &mut Session) {
+        while self.advise_of_change(session) {}
+    }
+
+    /// Returns false if there is none.
+    fn advise_of_change(&mut self, session: &mut Session) -> bool {
+        let Some(stem) = self.changed.pop_first() else { return false };
+        let exists = self.queues.by_stem.contains_key(&stem);
+        let change = if exists { DestinationChange::Add } else { DestinationChange::Remove };
+        for watcher in self.watchers.iter_mut().filter(|watcher| watcher.has_listed(&stem)) {
+            watcher.advise(&stem, change, session);
+        }
+        true
+    }
+
     pub fn size_bytes(&self) -> usize {
-        (self.own.len() + self.watchers.len()) * ENTRY_BYTES
+        (self.own.len() + self.watchers.len() + self.changed.len()) * ENTRY_BYTES
     }
 }

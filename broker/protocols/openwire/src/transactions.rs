@@ -277,6 +277,8 @@ impl OpenWire {
             let is_harmless = self.temporary.is_watcher(id) || ack.kind == AckKind::Delivered;
             return if is_harmless { Ok(Progress::Done) } else { self.unmatched(ack, transaction) };
         };
+        // The search for an acknowledgement counts with the next one, whichever way it has ended.
+        session.turn().spend_bytes(consumer.unacked.take_searched_bytes());
         let outcome = match ack.kind {
             _ if consumer.browser.is_some() => {
                 consumer.unacked.free_prefetch_through(required("message id", ack.last.as_ref())?.broker_sequence);

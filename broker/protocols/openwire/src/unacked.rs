@@ -4,6 +4,7 @@
 //! connection, where the messages came in another order. A range must then not take in messages that the application
 //! has never seen.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
@@ -31,6 +32,8 @@ pub(crate) struct Unacked {
     deliveries: BTreeMap<i64, Delivery>,
     /// Those that may still be in the client's buffer.
     prefetched: BTreeSet<i64>,
+    /// How many deliveries were searched for ids that do not name their number.
+    searched: Cell<usize>,
 }
 
 fn identity_of(id: &MessageId) -> u64 {
@@ -68,7 +71,13 @@ impl Unacked {
     fn find(&self, id: &MessageId) -> Option<i64> {
         let identity = identity_of(id);
         let named = self.deliveries.get(&id.broker_sequence).into_iter();
-        named.chain(self.deliveries.values().take(MAX_SEARCHED)).find(|it| it.identity == identity).map(|it| it.number)
+        let others = self.deliveries.values().take(MAX_SEARCHED).inspect(|_| self.searched.update(|count| count + 1));
+        named.chain(others).find(|it| it.identity == identity).map(|it| it.number)
+    }
+
+    /// How many bytes were searched since the last call.
+    pub fn take_searched_bytes(&self) -> usize {
+        self.searched.take() * size_of::<Delivery>()
     }
 
     /// Whether the id is that of a delivery on this connection.

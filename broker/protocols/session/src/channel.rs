@@ -13,7 +13,7 @@ use crate::header_truncation::truncate_to_fit;
 use crate::jms::shared_credit::SharedCredit;
 use crate::outbox::Shared;
 use crate::unacked::{Handle, Run, Unacked, ranges, settle_all};
-use crate::{AmqpError, Call, ChannelId, Delivery, Outcome, Publish, Request, Settle};
+use crate::{AmqpError, Call, ChannelId, Delivery, Outcome, Publish, Request, Settle, Turn};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
@@ -244,7 +244,12 @@ impl Channel {
     fn execute(&mut self, input: Input, shared: &mut Shared) -> Result<(), AmqpError> {
         match input {
             Input::Publish(content) => self.publish(content, shared),
-            Input::Method(method) => self.method(method, shared),
+            Input::Method(method) => {
+                if !matches!(method, Method::BasicAck { .. } | Method::BasicNack { .. } | Method::BasicReject { .. }) {
+                    shared.turn.spend(Turn::CALL);
+                }
+                self.method(method, shared)
+            }
             Input::Link(input) => self.link_input(input, shared),
             Input::Mqtt(call) => {
                 self.call(Call::Mqtt(call), PendingResponse::Mqtt, false, MethodId::NONE, shared);

@@ -11,7 +11,7 @@ use crate::channel::{Channel, Stage};
 use crate::frame_assembly::{Input, PUBLISH};
 use crate::heartbeat::Heartbeat;
 use crate::outbox::{Client, Outbox, Shared};
-use crate::{AmqpError, ChannelId, Config, Delivery, LostReason, Refusal, Reply, Request, Settle};
+use crate::{AmqpError, ChannelId, Config, Delivery, LostReason, Refusal, Reply, Request, Settle, Turn};
 
 /// The frame of `connection.close-ok`. After a framing error, the broker searches the input for these bytes.
 const CLOSE_OK_FRAME: &[u8] = b"\x01\x00\x00\x00\x00\x00\x04\x00\x0a\x00\x33\xce";
@@ -42,6 +42,8 @@ pub struct Connection {
     pub(crate) frame_max: u32,
     paused: bool,
     pub(crate) decodes_lazily: bool,
+    /// Whether decoding has stopped before the end of the input.
+    pub(crate) has_stopped_decoding: bool,
     /// After a framing error, the input can no longer be split into frames.
     pub(crate) framing_lost: bool,
     blocked: bool,
@@ -84,6 +86,8 @@ impl Connection {
                 config,
                 out: Outbox::default(),
                 client: Client::default(),
+                turn: Turn::default(),
+                max_unread_bytes: u64::MAX,
                 held_bytes: 0,
                 waiting_bytes: 0,
                 kept_publishes: 0,
@@ -102,6 +106,7 @@ impl Connection {
             frame_max,
             paused: false,
             decodes_lazily: false,
+            has_stopped_decoding: false,
             framing_lost: false,
             blocked: false,
             updating_secret: false,
@@ -129,10 +134,13 @@ impl Connection {
     pub fn poll_request(&mut self) -> Option<Request> {
         if self.driver.is_some() && !self.shared.out.has_requests() {
             self.drive();
-        } else if self.decodes_lazily && !self.shared.out.has_requests() {
+        } else if self.has_stopped_decoding && !self.shared.out.has_requests() {
             self.process(self.heartbeat.last_received_us());
         }
-        self.shared.out.next_request()
+        if self.holds_requests() {
+            return None;
+        }
+        self.shared.out.next_request().inspect(|request| self.shared.turn.spend(request.work()))
     }
 
     /// From now on, input is decoded only a few requests ahead of `poll_request`. A caller that keeps requests can then
@@ -225,10 +233,11 @@ impl Connection {
     }
 
     /// False while the caller should not read the socket. Either reading is paused, an answer of the engine is needed
-    /// first, or too many bytes are held.
+    /// first, too many bytes are held, too much output is unread, or the turn is over.
     pub fn wants_input(&self) -> bool {
         match self.phase {
             Phase::Authenticating { .. } | Phase::OpeningVhost { .. } => false,
+            _ if self.holds_requests() => false,
             Phase::Open if self.driver.as_deref().is_some_and(Driver::is_congested) => false,
             Phase::Open if self.decodes_lazily && self.shared.out.request_count() >= MAX_LAZY_REQUESTS => false,
             Phase::Open if self.decodes_lazily && self.has_postponed_publish() => false,
@@ -255,11 +264,6 @@ impl Connection {
     /// Bytes that wait for `poll_transmit`.
     pub fn queued_bytes(&self) -> usize {
         self.shared.out.queued_bytes()
-    }
-
-    /// Bytes of all deliveries that were ever queued for the client. All other output answers input of the client.
-    pub fn delivered_bytes(&self) -> u64 {
-        self.shared.out.delivered_bytes()
     }
 
     /// Bytes of deliveries held back by channel-wide prefetch limits.

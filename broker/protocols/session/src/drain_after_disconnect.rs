@@ -56,7 +56,7 @@ impl Connection {
     pub fn undecoded_bytes(&self) -> usize {
         match &self.driver {
             Some(driver) => driver.unread_bytes(),
-            None if self.wants_input() => 0,
+            None if self.wants_input() && !(self.has_stopped_decoding && self.is_open()) => 0,
             None => self.decoder.buffered_bytes(),
         }
     }

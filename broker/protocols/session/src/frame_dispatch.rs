@@ -20,10 +20,12 @@ impl Connection {
         if matches!(self.phase, Phase::Header { .. }) {
             self.take_protocol_header();
         }
+        self.has_stopped_decoding = false;
         while self.takes_frames() {
             match self.decoder.next_frame(self.frame_max) {
                 Ok(None) => return,
                 Ok(Some(frame)) => {
+                    self.shared.turn.spend(1);
                     let channel = frame.channel;
                     if let Err(error) = self.handle_frame(frame, now_us) {
                         self.fail(channel, error, now_us);
@@ -35,12 +37,12 @@ impl Connection {
                 }
             }
         }
+        self.has_stopped_decoding = true;
     }
 
     fn takes_frames(&self) -> bool {
         match self.phase {
-            Phase::Start { .. } | Phase::Tuning { .. } | Phase::Opening { .. } => true,
-            Phase::Open => self.wants_input(),
+            Phase::Start { .. } | Phase::Tuning { .. } | Phase::Opening { .. } | Phase::Open => self.wants_input(),
             Phase::Closing { .. } => !self.framing_lost,
             _ => false,
         }

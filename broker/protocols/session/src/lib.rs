@@ -28,7 +28,9 @@ mod management_view;
 pub mod mqtt_engine_calls;
 mod outbox;
 mod protocol_differences;
+mod request_gate;
 mod sasl;
+mod turn;
 mod unacked;
 
 pub use config::{Config, ReportedVersions};
@@ -40,3 +42,4 @@ pub use engine_request_types::{
 pub use error::AmqpError;
 pub use management_view::{ChannelView, ConsumerView, HandshakeView};
 pub use protocol_differences::Needs;
+pub use turn::Turn;

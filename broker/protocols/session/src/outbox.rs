@@ -11,7 +11,7 @@ use holdfast_amqp_codec::{
 };
 
 use crate::adapter::{Event, Message};
-use crate::{ChannelId, Config, Needs, QueuePosition, Request, Settle, TaggedPosition};
+use crate::{ChannelId, Config, Needs, QueuePosition, Request, Settle, TaggedPosition, Turn};
 
 /// Body frames with at least this many payload bytes are sent without copying. Smaller payloads are copied behind their
 /// frame headers.
@@ -26,6 +26,9 @@ pub(crate) struct Shared {
     pub config: Config,
     pub out: Outbox,
     pub client: Client,
+    pub turn: Turn,
+    /// See [`crate::Connection::set_max_unread`].
+    pub max_unread_bytes: u64,
     /// Bytes of incomplete messages, of open transactions, and of input that waits for the answer to an earlier call.
     pub held_bytes: usize,
     /// The part of `held_bytes` that waits for the answer to an earlier call.
@@ -98,8 +101,10 @@ pub(crate) struct Outbox {
     ready_bytes: usize,
     /// The size of the buffers that were allocated since nothing was queued. The next one is larger the more there are.
     copied_bytes: usize,
-    /// Bytes of deliveries queued since the connection began.
-    delivered_bytes: u64,
+    /// Bytes that were handed out since the connection began.
+    transmitted: u64,
+    /// The position in all output up to which nothing counts as unread. See [`crate::request_gate`].
+    exempt: u64,
     /// Settlements of no-ack deliveries whose bytes are still queued here.
     handed: Vec<Settle>,
     /// See [`crate::Connection::take_positions`].
@@ -234,18 +239,24 @@ impl Outbox {
         {
             self.positions.push(TaggedPosition { delivery_tag, position });
         }
-        let before = self.queued_bytes();
         self.content(channel, method, properties, body);
-        self.count_delivery(before);
+        self.exempt_up_to(self.position());
     }
 
-    /// Counts what was queued since [`Outbox::queued_bytes`] was `before`.
-    pub fn count_delivery(&mut self, before: usize) {
-        self.delivered_bytes += (self.queued_bytes() - before) as u64;
+    /// The number of all bytes that were written for the client so far.
+    #[inline]
+    pub fn position(&self) -> u64 {
+        self.transmitted + (self.ready_bytes + self.tail.len()) as u64
     }
 
-    pub fn delivered_bytes(&self) -> u64 {
-        self.delivered_bytes + self.event_bytes as u64
+    #[inline]
+    pub fn exempt_up_to(&mut self, position: u64) {
+        self.exempt = self.exempt.max(position);
+    }
+
+    #[inline]
+    pub fn counted_bytes(&self) -> u64 {
+        self.position().saturating_sub(self.exempt)
     }
 
     pub fn heartbeat(&mut self) {
@@ -271,6 +282,7 @@ impl Outbox {
             None if self.tail.is_empty() => return None,
             None => std::mem::take(&mut self.tail).freeze(),
         };
+        self.transmitted += bytes.len() as u64;
         if self.queued_bytes() == 0 {
             self.copied_bytes = 0;
             self.requests.extend(self.handed.drain(..).map(Request::Settle));

@@ -29,6 +29,24 @@ const MIN_HEARTBEAT_MS: u32 = 1000;
 const MAX_LOGIN_BODY_BYTES: u64 = 1024;
 const SERVER: &str = concat!("Holdfast/", env!("CARGO_PKG_VERSION"));
 
+type Handler = fn(&mut Stomp, Frame, &mut Session) -> Result<(), Refusal>;
+
+/// The commands of an open connection.
+const HANDLERS: [(&str, Handler); 9] = [
+    ("SEND", Stomp::send),
+    ("ACK", |stomp, frame, session| stomp.acknowledge(&frame, session)),
+    ("NACK", |stomp, frame, session| stomp.acknowledge(&frame, session)),
+    ("SUBSCRIBE", |stomp, frame, session| stomp.subscribe(&frame, session)),
+    ("UNSUBSCRIBE", |stomp, frame, session| stomp.unsubscribe(&frame, session)),
+    ("BEGIN", |stomp, frame, session| stomp.begin(&frame, session)),
+    ("COMMIT", |stomp, frame, session| stomp.commit(&frame, session)),
+    ("ABORT", |stomp, frame, _| stomp.end_transaction(&frame).map(drop)),
+    ("DISCONNECT", |stomp, _, _| {
+        stomp.continuation = Some(Continuation::Close);
+        Ok(())
+    }),
+];
+
 /// How the current frame continues once its calls have ended.
 #[derive(Debug)]
 pub(crate) enum Continuation {
@@ -132,25 +150,20 @@ impl Stomp {
         Self { epoch_ms: wall_ms.cast_signed() - (now_us / 1000).cast_signed(), ..Self::default() }
     }
 
+    /// The commands that a client may send after its login.
+    pub fn commands() -> impl Iterator<Item = &'static str> {
+        HANDLERS.iter().map(|(command, _)| *command)
+    }
+
     /// Begins to carry out a frame. What must wait for the engine is left in `awaited` and `then`.
     fn frame(&mut self, frame: Frame, session: &mut Session) -> Result<(), Refusal> {
         if !self.is_logged_in {
             return self.connect(&frame, session);
         }
         self.receipt = frame.get("receipt").map(|id| short("receipt", id)).transpose()?;
-        match frame.command.as_str() {
-            "SEND" => self.send(frame, session),
-            "SUBSCRIBE" => self.subscribe(&frame, session),
-            "UNSUBSCRIBE" => self.unsubscribe(&frame, session),
-            "ACK" | "NACK" => self.acknowledge(&frame, session),
-            "BEGIN" => self.begin(&frame, session),
-            "COMMIT" => self.commit(&frame, session),
-            "ABORT" => self.end_transaction(&frame).map(drop),
-            "DISCONNECT" => {
-                self.continuation = Some(Continuation::Close);
-                Ok(())
-            }
-            other => Err(invalid(format!("{other:?} is not a command for an open connection"))),
+        match HANDLERS.iter().find(|(command, _)| *command == frame.command) {
+            Some((_, handle)) => handle(self, frame, session),
+            None => Err(invalid(format!("{:?} is not a command for an open connection", frame.command))),
         }
     }
 

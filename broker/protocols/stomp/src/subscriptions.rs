@@ -229,7 +229,7 @@ impl Stomp {
             frame = frame.with("ack", id);
         }
         frame.headers.extend(headers_of(&message.properties));
-        session.write_delivery(&Frame { body: message.body, ..frame }.encode(self.version));
+        session.write(&Frame { body: message.body, ..frame }.encode(self.version));
     }
 
     /// Takes an `ACK` or `NACK`. The id is `SESSION@@CHANNEL@@SUBSCRIPTION@@TAG`, as [`Stomp::deliver`] has written it.

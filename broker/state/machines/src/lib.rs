@@ -26,5 +26,5 @@ mod version;
 
 pub use machine::{AnyEffect, AnyMachine, ApplyMeta, Machine};
 pub use router::murmur2;
-pub use router::{Candidate, Publication, RouteError, Router};
+pub use router::{Candidate, Effort, Publication, RouteError, Router, Verdicts};
 pub use version::MachineVersion;

@@ -12,6 +12,9 @@ use crate::clients::gate::ClientGate;
 use crate::cluster::Cluster;
 use crate::peer_protocol::raft_group_ids::group_of;
 
+/// In the units of a [`holdfast_session::Turn`].
+const LISTED_BINDING_WORK: usize = 8;
+
 fn queue_named(vhost: &str, name: &ShortStr, cluster: &Cluster) -> Option<QueueId> {
     cluster.metadata()?.vhost(vhost)?.queues.get(name.as_str()).copied()
 }
@@ -54,6 +57,7 @@ pub(in crate::clients) fn reply_to(call: LinkCall, gate: ClientGate<'_>, cluster
             let name = destination.to_string();
             let destination = if is_queue { Destination::Queue { name } } else { Destination::Exchange { name } };
             let all = meta.vhost(vhost).and_then(|it| it.bindings.get(&destination)).into_iter().flatten();
+            let all = all.inspect(|_| gate.client.session.turn().spend(LISTED_BINDING_WORK));
             let visible = all.filter(|it| gate.allows(Operation::Browse, Resource::Exchange(&it.source)));
             let bound = visible.filter_map(|it| {
                 let (source, key) = (ShortStr::truncated(&it.source), ShortStr::new(it.routing_key.clone()).ok()?);

@@ -8,6 +8,7 @@ use holdfast_machines::meta::{AccessEra, MetaMachine};
 use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::connections::memory_accounting::MemoryCharge;
 use crate::clients::connections::traffic_stats::Traffic;
+use crate::clients::connections::turns::TurnState;
 use crate::clients::logins::mqtt_identity_rules::LoginOrigin;
 use crate::cx::Cx;
 use crate::io::{ConnId, Output, PasswordToken};
@@ -50,6 +51,7 @@ pub(crate) struct Endpoint {
     /// Whether it was let into its virtual host.
     pub(super) is_admitted: bool,
     pub(super) charge: MemoryCharge,
+    pub(in crate::clients) turn: TurnState,
     is_paused: bool,
 }
 

@@ -16,8 +16,9 @@ use holdfast_session::{Call, Refusal, Request};
 
 use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::clients::connections::in_process_sessions::route_output;
-use crate::clients::connections::memory_accounting::largest_holders;
+use crate::clients::connections::memory_accounting::{MemoryCharges, largest_holders};
 use crate::clients::connections::session_state::Client;
+use crate::clients::connections::turns::Turns;
 use crate::clients::consumers::BACKLOG_BYTES;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
@@ -34,9 +35,11 @@ const RESUME_AT_BYTES: usize = 8 << 20;
 /// With this many copies of its messages under way, further requests of a connection wait in its session. The bytes of
 /// one read can be thousands of messages, and each may go to thousands of queues.
 const MAX_COPIES: u64 = (PAUSE_AT_BYTES / OVERHEAD_BYTES) as u64;
-/// Reading from a connection stops when this many bytes of replies, confirms and returned messages wait for its client.
-/// It continues at half of that.
-const RESPONSE_BACKLOG_BYTES: u64 = 4 << 20;
+/// A connection's requests wait when this many bytes wait for its client, after the last delivery. Reading continues at
+/// half of that.
+const MAX_UNREAD_BYTES: u64 = 4 << 20;
+/// The same while memory is short, and its user's connections leave too much unread together.
+const MAX_UNREAD_BYTES_IN_SHORTAGE: u64 = 16 << 10;
 
 /// About how many bytes of deliveries each connection may keep in memory until its prefetch has capacity. Further
 /// deliveries wait in the journal.
@@ -113,31 +116,6 @@ impl FlowControl {
     }
 }
 
-/// Measures the answers to a client's own requests: replies, confirms and returned messages. They can be limited only
-/// by reading less from the client.
-///
-/// Deliveries do not count here. Some clients read no deliveries until they have published everything. If deliveries
-/// counted, the member would stop reading from such a client, and both would wait for ever.
-#[derive(Debug, Default)]
-pub(crate) struct ResponseBacklog {
-    /// Answer bytes that the client's socket has certainly accepted.
-    taken: u64,
-    /// A position in the stream of all bytes to the client, and the number of answer bytes before it.
-    mark: (u64, u64),
-}
-
-impl ResponseBacklog {
-    /// Returns about how many answer bytes the socket has not accepted yet, but never too few. `queued` counts all
-    /// bytes since the connection began, and `answers` the answer bytes among them.
-    pub(crate) fn waiting(&mut self, queued: u64, written: u64, answers: u64) -> u64 {
-        if written >= self.mark.0 {
-            self.taken = self.mark.1;
-            self.mark = (queued, answers);
-        }
-        if written >= queued { 0 } else { answers - self.taken }
-    }
-}
-
 /// Tells whether the group stands for the transient queues of a member, and these queues exceed their budget.
 pub(crate) fn is_full_transient(group: RaftGroupId, cluster: &Cluster) -> bool {
     match cluster.replicas.transient_owner(group) {
@@ -154,6 +132,14 @@ fn is_full_for(vhost: &str, group: RaftGroupId, cluster: &Cluster) -> bool {
 }
 
 impl Client {
+    /// Sets the bounds within which the session handles requests. Call [`Turns::leave`] afterwards.
+    #[inline]
+    pub(in crate::clients) fn prepare_to_work(&mut self, turns: &Turns, charges: &MemoryCharges) {
+        turns.enter(&mut self.endpoint, self.session.turn_mut());
+        let is_short = charges.has_too_much_output(&self.endpoint);
+        self.session.set_max_unread(if is_short { MAX_UNREAD_BYTES_IN_SHORTAGE } else { MAX_UNREAD_BYTES });
+    }
+
     pub(in crate::clients) fn has_too_many_copies(&self) -> bool {
         self.unfinished >= MAX_COPIES
             || match self.fan_out {
@@ -250,7 +236,7 @@ impl Connections {
         if client.session.queued_bytes() > 0 {
             self.touched.insert(conn);
         }
-        let (answers, unconfirmed) = (client.response_backlog(), client.unconfirmed_bytes);
+        let (answers, unconfirmed) = (client.session.unread_bytes(), client.unconfirmed_bytes);
         let waits = ((client.blocked.is_some() || client.waits_for.is_some()) && !client.restrains_itself())
             || !client.held.is_empty()
             || client.has_full_wait_queue()
@@ -259,8 +245,8 @@ impl Connections {
             || (answers > 0 && self.charges.has_too_much_output(&client.endpoint))
             || (over && unconfirmed > 0)
             || (was_waiting && client.session.waiting_bytes() > 0);
-        let much = waits || unconfirmed >= PAUSE_AT_BYTES || answers >= RESPONSE_BACKLOG_BYTES;
-        let little = !waits && unconfirmed <= RESUME_AT_BYTES && answers <= RESPONSE_BACKLOG_BYTES / 2;
+        let much = waits || unconfirmed >= PAUSE_AT_BYTES || answers >= MAX_UNREAD_BYTES;
+        let little = !waits && unconfirmed <= RESUME_AT_BYTES && answers <= MAX_UNREAD_BYTES / 2;
         if (much && !client.paused) || (little && client.paused) {
             client.paused = much;
             client.session.set_reading_paused(much, now);

@@ -62,7 +62,8 @@ impl Client {
         let channels = self.session.channel_count() as u64 * CHANNEL_BYTES;
         let decisions = self.endpoint.identity.delegation().map_or(0, |it| it.bytes());
         let of_adapter = self.session.adapter().map_or(0, |adapter| adapter.lasting_bytes());
-        CONNECTION_BYTES + channels + (properties + decisions + of_adapter + self.short_lived.bytes()) as u64
+        let of_engine = self.short_lived.bytes() + self.partial_routes.bytes();
+        CONNECTION_BYTES + channels + (properties + decisions + of_adapter + of_engine) as u64
     }
 
     fn output_bytes(&self) -> u64 {

@@ -12,6 +12,8 @@
 //! | `close` | ends that the broker causes |
 //! | `deadline_queue` | the deadlines of idle sessions and of consumers |
 //! | `flow_control` | byte budgets that all connections share |
+//! | `turns`, `partial_routes` | the work that each connection may cause in a round; routing that takes several rounds |
+//! | `stalled_subscribers` | clients that take nothing from exclusive queues, while others wait for that memory |
 //! | `memory_accounting` | what the connections of each user and virtual host hold |
 //! | `no_local` | the names by which a binding leaves out a publisher |
 //! | `connection_counts` | the connections and channels of each user and virtual host |
@@ -28,11 +30,14 @@ pub(crate) mod kafka_client_stats;
 pub(crate) mod memory_accounting;
 mod no_local;
 pub(crate) mod non_amqp_connections;
+pub(super) mod partial_routes;
 pub(super) mod pending_publishes_and_acks;
 pub(crate) mod session_state;
 mod session_table;
+pub(crate) mod stalled_subscribers;
 mod top_k_counters;
 pub(crate) mod traffic_stats;
+pub(super) mod turns;
 
 use std::collections::BTreeSet;
 
@@ -71,6 +76,7 @@ pub(crate) struct Connections {
     /// Those of the sessions. `raw` has its own.
     pub(super) sums: ConnectionCounters,
     pub(crate) flow: FlowControl,
+    pub(super) turns: turns::Turns,
     pub(crate) charges: memory_accounting::MemoryCharges,
     pub(crate) audit: Audit,
     /// Present while the cluster serves no clients.

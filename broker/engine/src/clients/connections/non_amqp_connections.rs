@@ -6,12 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use holdfast_session::Refusal;
+use holdfast_session::{Refusal, Turn};
 
+use crate::clients::Connections;
 use crate::clients::connections::connection_counts::ConnectionCounters;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::connections::kafka_client_stats::KafkaClientStats;
+use crate::clients::connections::turns::Turns;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::in_process_clients::InProcessClient;
@@ -23,6 +25,8 @@ pub(crate) enum RawConnectionEvent {
     Authenticated(bool),
     /// The result of [`crate::clients::Logins::open_vhost`].
     Opened(Result<(), Refusal>),
+    /// Its turn was over, and it has a new one.
+    Resumed,
     /// The connection must end for this reason. Send what is left to say, and then [`Output::ClientClose`].
     Close(String),
     /// The socket is gone, and the connection is forgotten.
@@ -41,11 +45,17 @@ pub(crate) struct RawConnection {
     pub(crate) conn: ConnId,
     pub(crate) endpoint: Endpoint,
     pub(crate) stats: KafkaClientStats,
+    /// No request may begin once it is over.
+    pub(crate) turn: Turn,
 
     phase: Phase,
 }
 
 impl RawConnection {
+    fn new(conn: ConnId, endpoint: Endpoint) -> Self {
+        Self { conn, endpoint, stats: Default::default(), turn: Turn::default(), phase: Phase::LoggingIn }
+    }
+
     pub(crate) fn is_open(&self) -> bool {
         self.phase == Phase::Open
     }
@@ -54,6 +64,20 @@ impl RawConnection {
         self.endpoint.sent += bytes.len() as u64;
         self.endpoint.traffic.sent_bytes.add(bytes.len() as u64, cx.wall_ms);
         cx.outputs.push_back(Output::ClientSend { conn: self.conn, bytes });
+    }
+}
+
+/// Call it before the connection's requests are handled.
+pub(crate) fn enter_turn(conn: ConnId, connections: &mut Connections) {
+    if let Some(raw) = connections.raw.all.get_mut(&conn) {
+        connections.turns.enter(&mut raw.endpoint, &mut raw.turn);
+    }
+}
+
+/// Call it after the connection's requests were handled.
+pub(crate) fn leave_turn(conn: ConnId, connections: &mut Connections) {
+    if let Some(raw) = connections.raw.all.get_mut(&conn) {
+        connections.turns.leave(conn, &mut raw.endpoint, &raw.turn);
     }
 }
 
@@ -77,7 +101,7 @@ impl RawConnections {
     ) {
         let mut endpoint = Endpoint::new(Caller::Network, peer, plain_port, cx);
         endpoint.set_protocol(protocol);
-        self.all.insert(conn, RawConnection { conn, endpoint, stats: Default::default(), phase: Phase::LoggingIn });
+        self.all.insert(conn, RawConnection::new(conn, endpoint));
         cx.metrics.connections_opened += 1;
     }
 
@@ -96,7 +120,7 @@ impl RawConnections {
         endpoint.set_protocol(protocol);
         endpoint.identity = identity.into();
         endpoint.login_era = cluster.metadata().map(|meta| meta.access_era()).unwrap_or_default();
-        self.all.insert(conn, RawConnection { conn, endpoint, stats: Default::default(), phase: Phase::LoggingIn });
+        self.all.insert(conn, RawConnection::new(conn, endpoint));
         self.notify(conn, RawConnectionEvent::Authenticated(true));
     }
 
@@ -142,6 +166,15 @@ impl RawConnections {
         let channels = raw.is_open().then_some(0);
         self.sums.count(&mut raw.endpoint, channels);
         self.events.push_back((conn, event));
+    }
+
+    /// Its protocol's module does the work later in the round, so a guess is counted.
+    pub(in crate::clients) fn resume_turn(&mut self, conn: ConnId, turns: &mut Turns) {
+        if let Some(raw) = self.all.get_mut(&conn) {
+            turns.resume(&mut raw.endpoint, &mut raw.turn);
+            turns.count_resumed(turns.full_turn() / 2);
+            self.notify(conn, RawConnectionEvent::Resumed);
+        }
     }
 
     pub(in crate::clients) fn close(&mut self, conn: ConnId, why: &str) {

@@ -16,8 +16,9 @@ use crate::clients::adapters::attach_to_session::VersionRequirement;
 use crate::clients::adapters::shovel_deduplication::{Forwarder, version_for_links};
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::connection_info::Endpoint;
-use crate::clients::connections::flow_control::{FanOut, ResponseBacklog};
+use crate::clients::connections::flow_control::FanOut;
 use crate::clients::connections::in_process_sessions::Principal;
+use crate::clients::connections::partial_routes::PartialRoutes;
 use crate::clients::connections::pending_publishes_and_acks::InFlight;
 use crate::clients::connections::traffic_stats::ChannelTraffic;
 use crate::clients::consumers::shared_prefetch::SharedPrefetch;
@@ -116,7 +117,7 @@ pub(crate) struct Client {
     /// Present for an inner session that needs no password.
     pub(super) principal: Option<Principal>,
 
-    responses: ResponseBacklog,
+    pub(in crate::clients) partial_routes: PartialRoutes,
     pub(crate) unconfirmed_bytes: usize,
     /// Publishes under way, also of closed channels, counted once for each target queue.
     pub(crate) unfinished: u64,
@@ -197,13 +198,6 @@ impl Client {
         self.endpoint.backlog() + (self.session.queued_bytes() + parked) as u64
     }
 
-    /// About how many of the bytes in [`Client::backlog`] answer the client's own requests. The result is never too
-    /// low.
-    pub(crate) fn response_backlog(&mut self) -> u64 {
-        let queued = self.endpoint.sent + self.session.queued_bytes() as u64;
-        self.responses.waiting(queued, self.endpoint.written, queued - self.session.delivered_bytes())
-    }
-
     /// Tells whether the member must continue to read from this client although the group's transient queues are full,
     /// because the client itself may free capacity there. This is so in two cases:
     ///
@@ -232,7 +226,9 @@ impl Connections {
             client.endpoint.traffic.received_bytes.add(bytes.len() as u64, cx.wall_ms);
             self.flow.arrived_bytes += bytes.len();
             client.detect_protocol(&bytes, cx);
+            client.prepare_to_work(&self.turns, &self.charges);
             client.session.handle_bytes(bytes, now);
+            self.turns.leave(conn, &mut client.endpoint, client.session.turn());
             self.touch(conn);
         }
     }
@@ -379,7 +375,7 @@ impl Connections {
 
             principal: None,
 
-            responses: ResponseBacklog::default(),
+            partial_routes: PartialRoutes::default(),
             unconfirmed_bytes: 0,
             unfinished: 0,
             fan_out: FanOut::Narrow,

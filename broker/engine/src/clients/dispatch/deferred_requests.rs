@@ -1,5 +1,5 @@
 //! Defers client requests while this member's view of the metadata may be stale, or until the HTTP authorization back
-//! end has decided. Later requests of the same client wait behind them.
+//! end has decided, or until their selectors are evaluated. Later requests of the same client wait behind them.
 //!
 //! Without a majority of group 0, this can take long. Publishes that would have too few copies are then refused
 //! ([`crate::clients::commands::min_in_sync_replicas`]).
@@ -12,6 +12,7 @@ use holdfast_session::{Outcome, Request};
 use super::http_auth_preflight;
 use crate::clients::connections::session_state::Client;
 use crate::clients::gate::http_authorization;
+use crate::clients::publishers::selectors_in_turns::SelectorEvaluation;
 use crate::clients::{Clients, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -49,8 +50,9 @@ impl Clients {
             client.held.push_back(request);
             return;
         }
-        if client.endpoint.identity.delegation().is_some()
-            && !http_auth_preflight::is_decided(conn, &request, self, cluster, cx)
+        let is_delegated = client.endpoint.identity.delegation().is_some();
+        if !has_verdicts(conn, &request, self, cluster, cx)
+            || (is_delegated && !http_auth_preflight::is_decided(conn, &request, self, cluster, cx))
         {
             return hold_first(conn, request, &mut self.connections);
         }
@@ -64,11 +66,13 @@ impl Clients {
         }
     }
 
-    fn serve_deferred(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn serve_deferred(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         // Take the requests one by one, because a publish that fails removes the later requests of its channel from
         // `held`.
         while let Some(request) = self.connections.held(conn).and_then(VecDeque::pop_front) {
-            if !http_auth_preflight::is_decided(conn, &request, self, cluster, cx) {
+            if !has_verdicts(conn, &request, self, cluster, cx)
+                || !http_auth_preflight::is_decided(conn, &request, self, cluster, cx)
+            {
                 hold_first(conn, request, &mut self.connections);
                 break;
             }
@@ -119,6 +123,12 @@ impl Connections {
     fn held(&mut self, conn: ConnId) -> Option<&mut VecDeque<Request>> {
         self.connected.get_mut(&conn).map(|client: &mut Client| &mut client.held)
     }
+}
+
+/// Ask this before the HTTP back end, whose trial could use up each turn.
+fn has_verdicts(conn: ConnId, request: &Request, clients: &Clients, cluster: &Cluster, cx: &Cx) -> bool {
+    let Clients { publishers, connections, .. } = clients;
+    SelectorEvaluation { conn, publishers, connections, cluster, cx }.finish_request(request)
 }
 
 fn hold_first(conn: ConnId, request: Request, connections: &mut Connections) {

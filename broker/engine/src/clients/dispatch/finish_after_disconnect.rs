@@ -12,6 +12,7 @@ use holdfast_session::{Call, Request};
 use crate::clients::Clients;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::session_state::Client;
+use crate::clients::dispatch::resume_turns::take_last_turn;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::{ConnId, Severity};
@@ -73,7 +74,12 @@ impl Clients {
             || !self.hang_ups.accounts.admits(client.endpoint.owner(), input_bytes, budget / 2);
         client.session.hang_up();
         // Usually nothing has to wait, and this ends the session.
-        self.pump(conn, cluster, cx);
+        if client.skips_windows {
+            let limit = self.connections.turns.full_turn() + client.session.usual_work_of_input();
+            take_last_turn(conn, limit, self, cluster, cx);
+        } else {
+            self.pump(conn, cluster, cx);
+        }
         let Some(client) = self.connections.connected.get(&conn) else { return };
         let held = client.held.iter().map(|request| match request {
             Request::Publish(publish) => {
@@ -98,8 +104,9 @@ impl Clients {
 
     pub(crate) fn tick_hang_ups(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         for (conn, hang_up) in &mut self.hang_ups.sessions {
-            // A window holds only while its queue accepts messages.
-            if self.connections.connected.get(conn).is_some_and(Client::is_held_by_window) {
+            // A window holds only while its queue accepts messages, and each turn makes progress.
+            let goes_on = |client: &Client| client.is_held_by_window() || client.endpoint.turn.is_waiting();
+            if self.connections.connected.get(conn).is_some_and(goes_on) {
                 hang_up.deadline = cx.now + FINISH_WITHIN;
             }
         }

@@ -7,6 +7,7 @@
 //! | `request_loop`, `deferred_requests` | the requests of sessions; those that wait for fresh metadata |
 //! | `http_auth_preflight` | what the HTTP back end must decide before a request is served |
 //! | `resume_throttled_connections` | the requests that wait for quotas |
+//! | `resume_turns` | the connections that have caused much work, and wait for their next turn |
 //! | `channel_methods` | synchronous methods, and their replies |
 //! | `queue_responses`, `count_responses` | confirms, replies and deliveries from groups; counts that were read from leaders |
 //! | `resume_pending_work` | work that takes several rounds |
@@ -21,4 +22,5 @@ mod queue_responses;
 mod request_loop;
 mod resume_pending_work;
 pub(crate) mod resume_throttled_connections;
+mod resume_turns;
 mod teardown;

@@ -8,6 +8,7 @@ use crate::clients::connections::in_process_sessions::route_output;
 use crate::clients::connections::memory_accounting;
 use crate::clients::connections::session_state::{Channel, Client, DelayedStep};
 use crate::clients::consumers::link_credit;
+use crate::clients::dispatch::resume_turns::{resume_turns, take_last_turn};
 use crate::clients::quotas::admission::QuotaAdmission;
 use crate::clients::{Clients, Connections};
 use crate::cluster::Cluster;
@@ -20,7 +21,8 @@ impl Clients {
         let taken = total.saturating_sub(endpoint.written);
         endpoint.written += taken;
         self.connections.flow.taken(taken);
-        if let Some(client) = self.connections.connected.get(&conn) {
+        if let Some(client) = self.connections.connected.get_mut(&conn) {
+            client.session.set_written(total);
             let session = client.id;
             self.streams.wake_readers_of(session);
             self.consumers.raise_credits(conn, &mut self.connections, &mut self.commands, cluster, cx);
@@ -50,7 +52,7 @@ impl Clients {
     /// Handles the requests of all touched sessions, and sends their bytes. Returns true if there were any.
     pub(crate) fn pump_clients(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         if self.connections.touched.is_empty() {
-            return false;
+            return resume_turns(self, cluster, cx);
         }
         for conn in std::mem::take(&mut self.connections.touched) {
             self.pump(conn, cluster, cx);
@@ -68,6 +70,8 @@ impl Clients {
     }
 
     pub(super) fn pump(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(client) = self.connections.connected.get_mut(&conn) else { return };
+        client.prepare_to_work(&self.connections.turns, &self.connections.charges);
         loop {
             let mut idle = true;
             while let Some(request) = self.connections.connected.get_mut(&conn).and_then(Client::next_request) {
@@ -99,6 +103,7 @@ impl Clients {
         self.consumers.raise_credits(conn, &mut self.connections, &mut self.commands, cluster, cx);
         self.resume_gets(conn, cluster, cx);
         let Some(client) = self.connections.connected.get_mut(&conn) else { return };
+        self.connections.turns.leave(conn, &mut client.endpoint, client.session.turn());
         client.forget_ended_transactions();
         let channels = client.session.is_open().then(|| client.own_channels());
         self.connections.sums.count(&mut client.endpoint, channels);
@@ -279,7 +284,7 @@ impl Clients {
 
     /// Ends an inner session, after it has handled the bytes that it has got.
     pub(crate) fn close_inner(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
-        self.pump(conn, cluster, cx);
+        take_last_turn(conn, usize::MAX, self, cluster, cx);
         while self.connections.connected.get_mut(&conn).is_some_and(|it| std::mem::take(&mut it.has_filled_window)) {
             self.pump(conn, cluster, cx);
         }

@@ -13,16 +13,18 @@ impl Clients {
     }
 
     pub(crate) fn begin_round(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        self.connections.turns.begin_round(cx);
         self.commands.begin_round(cluster);
         self.commands.release_background_slots(cx);
         self.streams.begin_round();
         self.committer().advance_commits(cluster, cx);
     }
 
-    /// Tells whether copies, a commit, readers or new connections wait only for the next round.
+    /// Tells whether copies, a commit, readers or connections wait only for the next round.
     pub(crate) fn wants_round(&self, cluster: &Cluster, cx: &Cx) -> bool {
         self.commands.wants_round(cx)
             || self.publishers.has_commit_step(cluster, cx)
+            || self.connections.turns.has_waiting()
             || self.streams.wants_round()
             || self.logins.admission.wants_round(cx)
     }

@@ -51,6 +51,12 @@ pub(crate) fn tick_quotas(clients: &mut Clients, transient: &QueueMachine, clust
 
 fn serve_session_slot(conn: ConnId, clients: &mut Clients, cluster: &mut Cluster, cx: &mut Cx) -> SlotOutcome {
     let Clients { publishers, connections, .. } = clients;
+    if let Some(client) = connections.connected.get_mut(&conn) {
+        connections.turns.enter(&mut client.endpoint, client.session.turn_mut());
+        if client.session.turn().is_over() {
+            return SlotOutcome::Missed;
+        }
+    }
     match (QuotaAdmission { conn, publishers, connections, cluster, cx }).use_slot() {
         Ok(request) => {
             clients.serve_admitted(conn, request, cluster, cx);

@@ -25,6 +25,7 @@ use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::Connections;
 use crate::clients::adapters::mqtt::offline_qos0::skip_absent;
 use crate::clients::connections::connection_info::Endpoint;
+use crate::clients::connections::partial_routes::Routing;
 use crate::clients::connections::session_state::Client;
 use crate::clients::gate::audit::Audit;
 use crate::clients::gate::required_permissions::PermissionCheck;
@@ -68,6 +69,10 @@ impl Connections {
 impl<'a> ClientGate<'a> {
     pub(super) fn unrecorded(self) -> Self {
         Self { audit: None, ..self }
+    }
+
+    pub(super) fn routing(&self) -> Routing {
+        if self.audit.is_some() { Routing::Final } else { Routing::Trial }
     }
 
     pub(super) fn vhost(&self) -> &'a str {

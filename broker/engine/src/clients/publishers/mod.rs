@@ -9,6 +9,7 @@
 //! | `queues_closed_for_deletion` | rejects publishes to queues that the operator is about to delete |
 //! | `direct_reply_to` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
 //! | `resolve_move_destination` | the messages that the management API moves |
+//! | `selectors_in_turns` | expensive selectors of subscriptions, which are evaluated over several rounds |
 //! | `planted_bugs` | bugs for the simulator to find |
 
 pub(crate) mod direct_reply_to;
@@ -16,6 +17,7 @@ pub(crate) mod direct_reply_to;
 mod planted_bugs;
 mod queues_closed_for_deletion;
 mod resolve_move_destination;
+pub(super) mod selectors_in_turns;
 pub(super) mod transactions;
 
 use std::borrow::Cow;
@@ -205,12 +207,16 @@ impl Publishers {
             routing_keys: &keys,
             headers: &table,
             property: &property,
-            candidate: Candidate { properties: Some(&publish.properties), is_from: Some(&is_from) },
+            candidate: Candidate { properties: Some(&publish.properties), is_from: Some(&is_from), effort: None },
             draw: same_draw.unwrap_or(conn.0 << 40 ^ u64::from(publish.channel.number) << 32 ^ publish.seq),
             by_broker: false,
         };
         let mut found = self.found.take();
-        route(permit, &publication, meta, &mut found).map_err(|error| refusal_of(error, vhost, exchange))?;
+        let routed = client.partial_routes.measure(publish, gate.routing(), client.session.turn(), |effort| {
+            let candidate = Candidate { effort: Some(effort), ..publication.candidate };
+            route(permit, &Publication { candidate, ..publication }, meta, &mut found)
+        });
+        routed.map_err(|error| refusal_of(error, vhost, exchange))?;
         scheduler::divert(publish, headers.as_ref(), gate, &mut found)?;
         // A delayed message keeps its `BCC` header, because the keys in it are needed again after the delay.
         // For the same reason, a moved one loses its `CC` header.

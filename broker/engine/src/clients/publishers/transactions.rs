@@ -23,6 +23,7 @@ use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
 use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::clients::consumers::ConsumerContext;
+use crate::clients::publishers::selectors_in_turns::SelectorEvaluation;
 use crate::clients::publishers::{AcceptedPublish, RoutedPublish};
 use crate::clients::{Commands, Connections, Publishers};
 use crate::cluster::Cluster;
@@ -33,6 +34,8 @@ use crate::peer_protocol::raft_group_ids::group_of;
 
 /// The work of one step of a commit. Each publish and each of its copies counts 1, and so do [`WORK_BYTES`].
 const STEP_WORK: usize = 8_192;
+/// What routing may take in one step, in the units of a [`holdfast_session::Turn`].
+const STEP_ROUTING: usize = 24_000;
 /// Headers of this size take about as long to read as a message to route.
 const WORK_BYTES: usize = 128;
 
@@ -143,17 +146,32 @@ impl Committer<'_> {
             && let Some(commit) = self.publishers.commits.pop_front()
             && let Some(rest) = self.commit_step(commit, cluster, cx)
         {
+            let (conn, is_routing) = (rest.conn, rest.unrouted.len() > 0);
             self.publishers.commits.push_front(rest);
+            // Selectors can make this take long, so the commits of other connections go first.
+            if is_routing && cluster.metadata().is_some_and(|meta| meta.has_binding_selectors()) {
+                self.publishers.commits.make_contiguous().sort_by_key(|commit| commit.conn == conn);
+            }
         }
     }
 
     /// Returns the commit if it needs another step.
     fn commit_step(&mut self, mut commit: PendingCommit, cluster: &mut Cluster, cx: &mut Cx) -> Option<PendingCommit> {
         let (conn, channel) = (commit.conn, commit.channel);
-        let mut work = 0;
+        let spent =
+            |connections: &Connections| connections.connected.get(&conn).map_or(0, |it| it.session.turn().spent());
+        let (mut work, spent_before) = (0, spent(self.consuming.connections));
         while work < STEP_WORK {
             if commit.state == CommitState::Open && has_left(conn, channel, self.consuming.connections) {
                 commit.drop_rest();
+            }
+            if let Some(publish) = commit.unrouted.as_slice().first() {
+                let (publishers, connections) = (&*self.publishers, &*self.consuming.connections);
+                let left = STEP_ROUTING.saturating_sub(spent(connections).saturating_sub(spent_before));
+                let evaluation = SelectorEvaluation { conn, publishers, connections, cluster, cx };
+                if left == 0 || !evaluation.finish_committed(publish, left) {
+                    break;
+                }
             }
             if let Some(publish) = commit.unrouted.next() {
                 work += 1 + publish.properties.as_bytes().len() / WORK_BYTES;

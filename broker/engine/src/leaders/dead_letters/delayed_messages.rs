@@ -8,7 +8,7 @@ use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::MetaMachine;
 use holdfast_session::jms::SCHEDULED_HEADER;
 
-use super::routes_of;
+use super::{RoutingAttempt, routes_of};
 use crate::amqp::routing_headers::{CcRoutingKeys, detached};
 
 /// Returns the message for its target queues, and these queues.
@@ -17,23 +17,28 @@ pub(super) fn routed(
     vhost: &str,
     exchange: &str,
     message: Message,
-    draw: u64,
+    attempt: RoutingAttempt<'_>,
 ) -> (Message, Vec<QueueId>) {
     let properties = Properties::parse(message.properties.clone()).unwrap_or_default();
     let headers = without_delay(properties.headers().ok().flatten().unwrap_or_default());
     let copies = CcRoutingKeys::of(&headers).unwrap_or_default();
-    let found = routes_of(meta, vhost, exchange, &message, &headers, &copies, draw);
+    let found = routes_of(meta, vhost, exchange, &message, &headers, &copies, attempt);
     let properties = properties.with_headers(Some(copies.rest.as_ref().unwrap_or(&headers))).into_bytes();
     (detached(Message { properties, ..message }), found)
 }
 
 /// As [`routed`], for a message with a delivery delay. It names its exchange itself, and loses the broker's marks.
-pub(super) fn scheduled(meta: &MetaMachine, vhost: &str, message: Message, draw: u64) -> (Message, Vec<QueueId>) {
+pub(super) fn scheduled(
+    meta: &MetaMachine,
+    vhost: &str,
+    message: Message,
+    attempt: RoutingAttempt<'_>,
+) -> (Message, Vec<QueueId>) {
     let properties = Properties::parse(message.properties.clone()).unwrap_or_default();
     let headers = properties.headers().ok().flatten().unwrap_or_default().without(SCHEDULED_HEADER).without("x-delay");
     let exchange = String::from_utf8_lossy(&message.exchange).into_owned();
     let properties = properties.with_headers(Some(&headers)).into_bytes();
-    routed(meta, vhost, &exchange, Message { properties, ..message }, draw)
+    routed(meta, vhost, &exchange, Message { properties, ..message }, attempt)
 }
 
 /// Makes the delay negative, as RabbitMQ's plugin does, so that no other exchange delays the message again. Consumers

@@ -9,10 +9,19 @@ pub fn connect(cluster: &mut Cluster, at: usize, protocol: Protocol) -> Client {
 }
 
 pub fn connect_under(cluster: &mut Cluster, at: usize, protocol: Protocol, offline: OfflineRules) -> Client {
+    connect_to(cluster, at, protocol, offline, "guest")
+}
+
+/// A client without credentials is this user.
+pub fn connect_as(cluster: &mut Cluster, at: usize, protocol: Protocol, user: &str) -> Client {
+    connect_to(cluster, at, protocol, OfflineRules::default(), user)
+}
+
+fn connect_to(cluster: &mut Cluster, at: usize, protocol: Protocol, offline: OfflineRules, user: &str) -> Client {
     let listener = Listener {
         protocol,
         default_vhost: "/".into(),
-        anonymous_user: Some("guest".into()),
+        anonymous_user: Some(user.into()),
         anonymous_password: None,
         allowed_origins: Vec::new(),
         client_id_rule: None,

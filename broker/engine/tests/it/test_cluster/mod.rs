@@ -568,6 +568,21 @@ impl Cluster {
         }
     }
 
+    /// Lets this time pass, and gives each member one round as the server does. New inputs wait for the next.
+    pub fn run_one_round(&mut self, time: Duration) {
+        self.now = self.now + time;
+        let now = self.now;
+        for (at, input) in std::mem::take(&mut self.inputs) {
+            let wall_ms = self.wall_ms(at);
+            self.member_mut(at).handle(now, wall_ms, input);
+        }
+        for at in 0..self.members.len() {
+            let wall_ms = self.wall_ms(at);
+            self.member_mut(at).tick(now, wall_ms);
+            self.speak(at);
+        }
+    }
+
     /// Lets time pass until a condition holds; panics after 30 s.
     pub fn wait(&mut self, what: &str, done: impl Fn(&Cluster) -> bool) {
         self.settle();

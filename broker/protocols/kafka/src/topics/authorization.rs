@@ -1,5 +1,7 @@
 //! Asks the gate what a Kafka client may do with topics and their partitions, by its permission patterns or its ACLs.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_access::{Operation, Permit, Permitted, Resource};
@@ -8,6 +10,26 @@ use holdfast_machines::meta::{AclOperation, AclResource};
 
 use super::{Topic, View};
 use crate::Code;
+
+/// The results of checks that visit all partitions of a topic, which a request may name thousands of times. They hold
+/// for one client, until its permissions or the metadata can have changed.
+#[derive(Default)]
+pub struct CheckedTopics(RefCell<BTreeMap<(String, Check), bool>>);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Check {
+    ReadsByPattern,
+    Reads,
+}
+
+impl CheckedTopics {
+    fn any_stream(&self, topic: &Topic, check: Check, passes: impl Fn(QueueId) -> bool) -> bool {
+        if topic.streams().take(1).any(&passes) {
+            return true;
+        }
+        *self.0.borrow_mut().entry((topic.name.clone(), check)).or_insert_with(|| topic.streams().skip(1).any(passes))
+    }
+}
 
 impl View<'_> {
     /// Whether a pattern allows this with the topic, group or transactional id of this name.
@@ -39,13 +61,15 @@ impl View<'_> {
             self.resource_of(Operation::Consume, name, stream).is_some_and(|it| self.may(Operation::Consume, it.name()))
         };
         [Operation::Consume, Operation::Publish, Operation::Alter].into_iter().any(|one| self.may(one, name))
-            || self.topic(name).is_some_and(|topic| topic.streams().any(reads))
+            || self.topic(name).is_some_and(|topic| self.checked.any_stream(&topic, Check::ReadsByPattern, reads))
     }
 
     /// Whether the client may read one of the topic's partitions.
     pub fn may_read(&self, name: &str) -> bool {
         match self.topic(name) {
-            Some(topic) => topic.streams().any(|stream| self.may_use(Operation::Consume, name, stream)),
+            Some(topic) => {
+                self.checked.any_stream(&topic, Check::Reads, |stream| self.may_use(Operation::Consume, name, stream))
+            }
             None => self.allows(Operation::Consume, AclResource::Topic, name),
         }
     }

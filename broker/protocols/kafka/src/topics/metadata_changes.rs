@@ -30,15 +30,42 @@ pub struct Changes {
     pub denied_creations: BTreeSet<String>,
     /// By item. One with a command counts as a success until it is refused.
     outcomes: BTreeMap<usize, Failure>,
+    /// The partitions of the topics that were planned in this run of the handler, and their limit.
+    planned: usize,
+    max_planned: Option<usize>,
+    is_incomplete: bool,
 }
 
 impl Changes {
+    /// Makes the next run of the handler stop planning after topics with so many partitions together.
+    pub fn begin_run(&mut self, max_partitions: usize) {
+        (self.planned, self.max_planned, self.is_incomplete) = (0, Some(max_partitions), false);
+    }
+
+    pub fn planned_partitions(&self) -> usize {
+        self.planned
+    }
+
+    /// If so, the response of the last run is void, and the handler must run again.
+    pub fn is_incomplete(&self) -> bool {
+        self.is_incomplete
+    }
+
     /// The outcome for an item. `plan` is called only the first time.
     pub(super) fn make(&mut self, item: usize, validate_only: bool, plan: &dyn Fn() -> Plan) -> Failure {
         if !self.outcomes.contains_key(&item) && self.outcomes.len() >= MAX_CHANGES {
             return Code::POLICY_VIOLATION.because(format!("one request may change {MAX_CHANGES} topics at most"));
         }
-        let collect = |command| self.pending.extend((!validate_only).then_some(Pending { item, command }));
+        if !self.outcomes.contains_key(&item) && self.max_planned.is_some_and(|max| self.planned >= max) {
+            self.is_incomplete = true;
+            return Code::REQUEST_TIMED_OUT.into();
+        }
+        let collect = |command| {
+            if let MetaCommand::Topics { command, .. } = &command {
+                self.planned += command.resulting_topic().map_or(0, |topic| topic.count());
+            }
+            self.pending.extend((!validate_only).then_some(Pending { item, command }));
+        };
         self.outcomes
             .entry(item)
             .or_insert_with(|| plan().map(Permitted::into_inner).map(collect).err().unwrap_or_default())

@@ -29,6 +29,7 @@ use holdfast_access::Gate;
 use holdfast_machines::meta::MetaMachine;
 
 use crate::supported_apis::{Header, Request, Response};
+pub use authorization::CheckedTopics;
 pub(crate) use config_requests::BROKER;
 pub use defaults::TopicDefaults;
 pub use lifecycle::RequestedTopic;
@@ -41,6 +42,7 @@ pub struct View<'a> {
     pub meta: &'a MetaMachine,
     pub vhost: &'a str,
     pub catalog: &'a Catalog,
+    pub checked: &'a CheckedTopics,
     pub gate: Gate<'a>,
     pub defaults: &'a TopicDefaults,
 }

@@ -39,6 +39,7 @@ impl View<'_> {
         let slots = topic.iter().flat_map(|topic| &topic.partitions).enumerate();
         let bound = slots.filter_map(|(number, stream)| Some((number, (*stream)?)));
         let left: Vec<(usize, QueueId)> = native.iter().copied().chain(bound).collect();
+        self.catalog.inspected.update(|count| count + left.len());
         let (count, like) = (left.iter().map(|(number, _)| *number as u32 + 1).max()?, left.first()?.1);
         let whole = NewSuperStream {
             vhost: self.vhost.to_owned(),

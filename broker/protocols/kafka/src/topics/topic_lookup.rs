@@ -2,7 +2,7 @@
 //!
 //! A super stream (a partitioned stream) is a topic, and so is any other stream whose name Kafka allows.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -92,9 +92,16 @@ pub struct Catalog {
     topics: RefCell<BTreeMap<String, BTreeMap<String, Arc<Topic>>>>,
     /// By virtual host and [`hash_of`]. It is filled only when a client uses an id that no topic has.
     names: RefCell<BTreeMap<String, BTreeMap<u64, String>>>,
+    /// The partitions that were checked for a repair.
+    pub(super) inspected: Cell<usize>,
 }
 
 impl Catalog {
+    /// How many partitions were inspected one by one since the last call.
+    pub fn take_inspected(&self) -> usize {
+        self.inspected.take()
+    }
+
     /// Misses are not kept, so a client cannot grow the catalog by asking for unknown names.
     pub fn topic(&self, meta: &MetaMachine, vhost: &str, name: &str) -> Option<Arc<Topic>> {
         let mut known = self.topics.borrow_mut();

@@ -38,8 +38,14 @@ fn response(meta: &mut MetaMachine, request: &Request, defaults: &TopicDefaults)
     let (header, request) = sent(request, request.header(0).version);
     let identity = Identity::stored("ann", &[]);
     let respond = |meta: &MetaMachine, changes: &mut Changes| {
-        let view =
-            View { meta, vhost: "v", catalog: &Catalog::default(), gate: Gate::new(meta, &identity, "v"), defaults };
+        let view = View {
+            meta,
+            vhost: "v",
+            catalog: &Catalog::default(),
+            checked: &Default::default(),
+            gate: Gate::new(meta, &identity, "v"),
+            defaults,
+        };
         view.respond(&request, &header, &Address::default(), changes).unwrap()
     };
     let mut changes = Changes::default();

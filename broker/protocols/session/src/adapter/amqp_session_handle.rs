@@ -10,7 +10,7 @@ use super::{ListenerSettings, Message, Routing, websocket};
 use crate::connection::Phase;
 use crate::frame_assembly::{Content, Input};
 use crate::mqtt_engine_calls::MqttCall;
-use crate::{AmqpError, Config, Connection, Credentials, Mechanism, Refusal, Request};
+use crate::{AmqpError, Config, Connection, Credentials, Mechanism, Refusal, Request, Turn};
 
 pub struct Session<'a> {
     pub(super) connection: &'a mut Connection,
@@ -184,11 +184,15 @@ impl Session<'_> {
         if self.listener.is_websocket { websocket::write_message(frame, self.is_text, out) } else { out.raw(frame) }
     }
 
-    /// As [`Session::write`], for a message. Unlike responses, unread messages do not stop the client's input.
-    pub fn write_delivery(&mut self, frame: &[u8]) {
-        let before = self.connection.queued_bytes();
-        self.write(frame);
-        self.connection.shared.out.count_delivery(before);
+    /// False while the client leaves too much unread, or the connection's turn is over. No input is read then, and other
+    /// work that can wait should do so too.
+    pub fn may_work(&self) -> bool {
+        self.connection.may_work()
+    }
+
+    /// Takes work that neither the number of steps nor their output shows.
+    pub fn turn(&self) -> &Turn {
+        self.connection.turn()
     }
 
     pub(super) fn fail(&mut self, Refusal { code, text }: Refusal) {

@@ -8,10 +8,13 @@ use super::amqp1_links::LinkEvent;
 use super::websocket::WebSocket;
 use super::{Event, ListenerSettings, ProtocolAdapter, Session, Step};
 use crate::connection::Phase;
-use crate::{Connection, LostReason, Needs, Request};
+use crate::outbox::Shared;
+use crate::{Connection, LostReason, Needs, Refusal, Request, Turn};
 
 /// While the adapter waits, the socket is read until so much input waits too.
 const MAX_UNREAD_BYTES: usize = 64 << 10;
+/// What a step counts in a [`Turn`] besides its output: as much as the three frames of a message in AMQP 0-9-1.
+const STEP_WORK: usize = 3;
 
 #[derive(Debug)]
 pub(crate) struct Driver {
@@ -59,9 +62,9 @@ impl Driver {
                 if let Event::ChannelFailed { channel, .. } = &event {
                     session.connection.channels.remove(channel);
                 }
-                self.adapter.event(event, &mut session).map(|()| Step::Again)
+                pass_event(event, &mut *self.adapter, &mut session).map(|()| Step::Again)
             } else if matches!(session.connection.phase, Phase::Start { .. } | Phase::Opening { .. } | Phase::Open) {
-                self.adapter.step(session.connection.wants_input().then_some(&mut self.input), &mut session)
+                take_step(&mut self.input, &mut *self.adapter, &mut session)
             } else {
                 Ok(Step::Waits)
             };
@@ -94,6 +97,29 @@ impl Driver {
             websocket.close(&mut connection.shared.out);
         }
     }
+}
+
+fn pass_event(event: Event, adapter: &mut dyn ProtocolAdapter, session: &mut Session) -> Result<(), Refusal> {
+    let (is_delivery, before) = (matches!(event, Event::Delivered { .. }), session.connection.shared.out.position());
+    let result = adapter.event(event, session);
+    let Shared { out, turn, .. } = &mut session.connection.shared;
+    if is_delivery {
+        // The adapter may write it later.
+        out.exempt_up_to(out.position() + adapter.parked_bytes() as u64);
+    } else {
+        turn.spend_bytes((out.position() - before) as usize);
+    }
+    result
+}
+
+fn take_step(input: &mut BytesMut, adapter: &mut dyn ProtocolAdapter, session: &mut Session) -> Result<Step, Refusal> {
+    let before = session.connection.shared.out.position();
+    let step = adapter.step(session.connection.wants_input().then_some(input), session)?;
+    if step == Step::Again {
+        let Shared { out, turn, .. } = &session.connection.shared;
+        turn.spend(STEP_WORK + (out.position() - before) as usize / Turn::BYTES_PER_UNIT);
+    }
+    Ok(step)
 }
 
 impl Connection {

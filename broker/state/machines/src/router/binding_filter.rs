@@ -6,6 +6,7 @@ use std::sync::Arc;
 use holdfast_amqp_codec::Properties;
 
 use super::binding_targets::Target;
+use super::effort::{Effort, SelectorCost};
 use crate::field_table::Value;
 use crate::meta::{Binding, ExchangeKind, MetaMachine, Refusal};
 use crate::selector::{ERLANG_ARGUMENT, MessageFields, NO_LOCAL_ARGUMENT, SELECTOR_ARGUMENT, Selector, SelectorError};
@@ -22,12 +23,14 @@ pub struct Candidate<'a> {
     pub properties: Option<&'a Properties>,
     /// Whether the value of a [`NO_LOCAL_ARGUMENT`] names the publisher.
     pub is_from: Option<&'a dyn Fn(&str) -> bool>,
+    /// Without it, the work is neither counted nor limited.
+    pub effort: Option<&'a Effort>,
 }
 
 impl<'a> Candidate<'a> {
     /// A message that no client publishes just now.
     pub fn of(properties: &'a Properties) -> Self {
-        Self { properties: Some(properties), is_from: None }
+        Self { properties: Some(properties), is_from: None, effort: None }
     }
 }
 
@@ -64,24 +67,41 @@ pub(crate) struct FilteredTarget {
     conditions: Conditions,
     /// Derived from `conditions`. `None` if one is invalid, which selects nothing.
     selectors: Option<Box<[Selector]>>,
+    cost: SelectorCost,
 }
 
 impl FilteredTarget {
     /// Returns the target itself if the binding has no filter.
     pub(super) fn around(target: Target, binding: &Binding, is_jms_topic: bool) -> Target {
         let Some(conditions) = Conditions::of(binding, is_jms_topic) else { return target };
-        Target::Filtered(Arc::new(Self { target, selectors: conditions.selectors().ok(), conditions }))
+        let selectors = conditions.selectors().ok();
+        let cost = selectors.iter().flatten().map(cost_of).fold(SelectorCost::default(), SelectorCost::plus);
+        Target::Filtered(Arc::new(Self { target, selectors, conditions, cost }))
     }
 
-    pub(super) fn admits(&self, candidate: Candidate<'_>) -> bool {
+    pub(super) fn admits(self: &Arc<Self>, candidate: Candidate<'_>) -> bool {
         let excluded = self.conditions.no_local.as_ref().and_then(Value::as_text);
-        let selects = |it: &Selector| candidate.properties.is_none_or(|all| it.selects(&MessageFields::of(all, 0)));
-        !excluded.zip(candidate.is_from).is_some_and(|(client, is_from)| is_from(client))
-            && self.selectors.as_ref().is_some_and(|selectors| selectors.iter().all(selects))
+        let is_excluded = excluded.zip(candidate.is_from).is_some_and(|(client, is_from)| is_from(client));
+        let Some(selectors) = self.selectors.as_ref().filter(|_| !is_excluded) else { return false };
+        let Some(properties) = candidate.properties.filter(|_| !selectors.is_empty()) else { return true };
+        let evaluate = || selectors.iter().all(|it| it.selects(&MessageFields::of(properties, 0)));
+        match candidate.effort {
+            Some(effort) => effort.selects(self, self.cost.for_properties(properties.as_bytes().len()), evaluate),
+            None => evaluate(),
+        }
     }
 }
 
+/// Each selector also reads all headers to find its own.
+fn cost_of(selector: &Selector) -> SelectorCost {
+    SelectorCost { fixed: selector.fixed_effort(), per_byte: selector.effort_per_byte() + 1 }
+}
+
 impl Target {
+    pub(super) fn selector_cost(&self) -> SelectorCost {
+        if let Target::Filtered(filtered) = self { filtered.cost } else { SelectorCost::default() }
+    }
+
     pub(super) fn repeated_searches(&self) -> usize {
         let Target::Filtered(filtered) = self else { return 0 };
         filtered.selectors.as_deref().map_or(0, repeated_searches)
@@ -113,6 +133,17 @@ impl PartialEq for FilteredTarget {
 impl Eq for FilteredTarget {}
 
 impl MetaMachine {
+    /// In any virtual host.
+    #[inline]
+    pub fn has_binding_selectors(&self) -> bool {
+        !self.router().selector_costs.is_empty()
+    }
+
+    /// The [`Effort`] for a message that meets the selectors of all bindings.
+    pub fn max_selector_effort(&self, vhost: &str, properties: &Properties) -> usize {
+        self.router().selector_costs.get(vhost).map_or(0, |cost| cost.for_properties(properties.as_bytes().len()))
+    }
+
     fn has_room_for(&self, selectors: &[Selector], vhost: &str) -> bool {
         let added = repeated_searches(selectors);
         added == 0 || added + self.router().repeated_searches(vhost) <= MAX_REPEATED_SEARCHES

@@ -2,10 +2,42 @@
 //!
 //! Follows AMQP 0-9-1 §3.1.3.4, and also supports RabbitMQ's match modes `all-with-x` and `any-with-x`.
 
+use std::collections::BTreeMap;
+
 use crate::field_table::{Arguments, Value};
 
+/// Up to this many headers, it is cheaper to try each.
+const FEW_HEADERS: usize = 16;
+
+/// The headers of a message, to be looked up for many bindings.
+pub(super) enum Headers<'a> {
+    Few(&'a Arguments),
+    Many(BTreeMap<&'a str, &'a Value>),
+}
+
+impl<'a> Headers<'a> {
+    /// Of headers with the same name, the first counts.
+    pub(super) fn of(headers: &'a Arguments) -> Self {
+        if headers.0.len() <= FEW_HEADERS {
+            return Self::Few(headers);
+        }
+        let mut by_name = BTreeMap::new();
+        for (name, value) in headers.iter() {
+            by_name.entry(name).or_insert(value);
+        }
+        Self::Many(by_name)
+    }
+
+    fn get(&self, name: &str) -> Option<&'a Value> {
+        match self {
+            Self::Few(headers) => headers.get(name),
+            Self::Many(by_name) => by_name.get(name).copied(),
+        }
+    }
+}
+
 /// True if a message's headers match the arguments of a binding.
-pub(super) fn matches(binding: &Arguments, headers: &Arguments) -> bool {
+pub(super) fn matches(binding: &Arguments, headers: &Headers) -> bool {
     let mode = binding.get("x-match").and_then(Value::as_text).unwrap_or("all");
     let with_x = mode.ends_with("-with-x");
     let mut rules =

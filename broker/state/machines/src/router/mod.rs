@@ -2,6 +2,7 @@
 
 mod binding_filter;
 mod binding_targets;
+mod effort;
 mod federation_loop_prevention;
 mod hash_exchanges;
 mod headers;
@@ -9,6 +10,7 @@ mod topic;
 
 pub use binding_filter::Candidate;
 pub(crate) use binding_targets::Target;
+pub use effort::{Effort, Verdicts};
 pub(crate) use federation_loop_prevention::MAX_HOPS;
 pub use hash_exchanges::murmur2;
 pub(crate) use hash_exchanges::weight;
@@ -21,9 +23,12 @@ use crate::version::MachineVersion;
 use binding_filter::FilteredTarget;
 use binding_targets::Targets;
 use bytes::Bytes;
+use effort::{BINDING_BYTES, SelectorCost};
 use federation_loop_prevention::{Downstream, gets_copies};
 use hash_exchanges::OneOf;
+use headers::Headers;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use topic::TopicTrie;
 
 /// The longest delay: ten years.
@@ -34,6 +39,8 @@ pub(crate) const MAX_DELAY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 #[derive(Clone, Debug, Default)]
 pub struct Router {
     vhosts: BTreeMap<String, Routes>,
+    /// The sums over the exchanges of the virtual hosts that have selectors.
+    selector_costs: BTreeMap<String, SelectorCost>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -51,6 +58,7 @@ struct Exchange {
     bindings: usize,
     /// The sum over their selectors.
     repeated_searches: usize,
+    selector_cost: SelectorCost,
     internal: bool,
     /// The exchange that gets messages which this one cannot route (`alternate-exchange`).
     alternate: Option<String>,
@@ -136,9 +144,12 @@ impl Router {
             return Err(RouteError::Internal);
         }
         let start = queues.len();
-        let mut walk = Walk { routes, publication, headers: None, onward: Vec::new(), evaluated: None, queues };
+        let mut walk = Walk { routes, publication, headers: None, onward: Vec::new(), reached: None, steps: 0, queues };
         walk.visit(publication.exchange, first);
         walk.follow();
+        if let Some(effort) = publication.candidate.effort {
+            effort.spend_on_bindings(walk.steps * BINDING_BYTES);
+        }
         if queues.len() > start + 1 {
             let mut found = queues.split_off(start);
             found.sort_unstable();
@@ -187,11 +198,13 @@ impl Router {
             copies: Targets::default(),
             bindings: 0,
             repeated_searches: 0,
+            selector_cost: SelectorCost::default(),
             internal: info.internal,
             alternate,
             delays: None,
             downstream,
         };
+        self.remove_exchange(vhost, name);
         self.vhosts.entry(vhost.to_owned()).or_default().exchanges.insert(name.to_owned(), exchange);
     }
 
@@ -202,8 +215,8 @@ impl Router {
     }
 
     pub(crate) fn remove_exchange(&mut self, vhost: &str, name: &str) {
-        if let Some(routes) = self.vhosts.get_mut(vhost) {
-            routes.exchanges.remove(name);
+        if let Some(exchange) = self.vhosts.get_mut(vhost).and_then(|routes| routes.exchanges.remove(name)) {
+            change_cost(&mut self.selector_costs, vhost, |all| all.minus(exchange.selector_cost));
         }
     }
 
@@ -234,6 +247,7 @@ impl Router {
 
     pub(crate) fn remove_vhost(&mut self, vhost: &str) {
         self.vhosts.remove(vhost);
+        self.selector_costs.remove(vhost);
     }
 
     pub(crate) fn add_binding(&mut self, vhost: &str, binding: &Binding, target: Target, version: MachineVersion) {
@@ -241,6 +255,8 @@ impl Router {
         exchange.bindings += 1;
         let target = exchange.rules.filtered(target, binding);
         exchange.repeated_searches += target.repeated_searches();
+        let cost = target.selector_cost();
+        exchange.selector_cost = exchange.selector_cost.plus(cost);
         match &mut exchange.rules {
             Rules::Direct(keys) => keys.entry(binding.routing_key.clone()).or_default().add(target),
             Rules::Fanout(targets) | Rules::JmsTopic(targets) => targets.add(target),
@@ -249,6 +265,7 @@ impl Router {
             Rules::OneOf(_) if gets_copies(binding, version) => exchange.copies.add(target),
             Rules::OneOf(targets) => targets.add(binding, target),
         }
+        change_cost(&mut self.selector_costs, vhost, |all| all.plus(cost));
     }
 
     pub(crate) fn remove_binding(&mut self, vhost: &str, binding: &Binding, version: MachineVersion) {
@@ -257,6 +274,8 @@ impl Router {
         exchange.bindings = exchange.bindings.saturating_sub(1);
         let target = exchange.rules.filtered(target, binding);
         exchange.repeated_searches = exchange.repeated_searches.saturating_sub(target.repeated_searches());
+        let cost = target.selector_cost();
+        exchange.selector_cost = exchange.selector_cost.minus(cost);
         match &mut exchange.rules {
             Rules::Direct(keys) => {
                 if let Some(targets) = keys.get_mut(&binding.routing_key) {
@@ -279,6 +298,7 @@ impl Router {
                 }
             }
         }
+        change_cost(&mut self.selector_costs, vhost, |all| all.minus(cost));
     }
 
     /// The targets of all bindings of an exchange, without duplicates.
@@ -299,6 +319,9 @@ impl Router {
 
     /// Names the first exchange or virtual host whose routes differ in `other`. Used to check invariants.
     pub(crate) fn difference(&self, other: &Router) -> Option<String> {
+        if self.selector_costs != other.selector_costs {
+            return Some("the costs of selectors".to_owned());
+        }
         let vhosts: BTreeSet<&String> = self.vhosts.keys().chain(other.vhosts.keys()).collect();
         for vhost in vhosts {
             let (Some(here), Some(there)) = (self.vhosts.get(vhost), other.vhosts.get(vhost)) else {
@@ -342,6 +365,17 @@ impl Router {
     }
 }
 
+fn change_cost(
+    costs: &mut BTreeMap<String, SelectorCost>,
+    vhost: &str,
+    change: impl FnOnce(SelectorCost) -> SelectorCost,
+) {
+    let cost = change(costs.remove(vhost).unwrap_or_default());
+    if cost != SelectorCost::default() {
+        costs.insert(vhost.to_owned(), cost);
+    }
+}
+
 /// The route of one message through the exchanges.
 struct Walk<'a, 'b> {
     routes: &'a Routes,
@@ -349,8 +383,10 @@ struct Walk<'a, 'b> {
     headers: Option<Arguments>,
     /// Exchanges to which the message was forwarded and that were not visited yet.
     onward: Vec<&'a str>,
-    /// The filters that a message with several routing keys has met. Each of its keys may lead to the same ones.
-    evaluated: Option<BTreeSet<*const FilteredTarget>>,
+    /// The targets that a message with several routing keys has reached. Each of its keys may lead to the same ones.
+    reached: Option<BTreeSet<*const Targets>>,
+    /// How many keys, bindings and parts of them were tried.
+    steps: usize,
     queues: &'b mut Vec<QueueId>,
 }
 
@@ -412,28 +448,41 @@ impl<'a> Walk<'a, '_> {
         let keys = self.publication.routing_keys;
         match rules {
             Rules::Direct(bound) => {
-                for target in keys.iter().filter_map(|key| bound.get(*key)).flat_map(Targets::iter) {
-                    self.go(target);
-                }
+                self.steps += keys.len();
+                keys.iter().filter_map(|key| bound.get(*key)).for_each(|targets| self.go_once(targets));
             }
             Rules::Fanout(targets) | Rules::JmsTopic(targets) => targets.iter().for_each(|target| self.go(target)),
             Rules::OneOf(targets) => targets.choose(self.publication).into_iter().for_each(|target| self.go(target)),
             Rules::Topic(trie) => {
                 for key in keys {
-                    trie.matches(key, |target| self.go(target));
+                    let tried = trie.matches(key, |targets| self.go_once(targets));
+                    self.steps += tried;
                 }
             }
             Rules::Headers(rules) => {
                 let headers = self.headers.take().unwrap_or_else(self.publication.headers);
-                for (_, target) in rules.iter().filter(|(binding, _)| headers::matches(binding, &headers)) {
-                    self.go(target);
+                let by_name = Headers::of(&headers);
+                self.steps += headers.0.len();
+                for (binding, target) in rules {
+                    self.steps += 1 + binding.0.len();
+                    if headers::matches(binding, &by_name) {
+                        self.go(target);
+                    }
                 }
                 self.headers = Some(headers);
             }
         }
     }
 
+    fn go_once(&mut self, targets: &'a Targets) {
+        let has_one_key = self.publication.routing_keys.len() == 1;
+        if has_one_key || self.reached.get_or_insert_default().insert(std::ptr::from_ref(targets)) {
+            targets.iter().for_each(|target| self.go(target));
+        }
+    }
+
     fn go(&mut self, target: &'a Target) {
+        self.steps += 1;
         match target {
             Target::Queue(id) => self.queues.push(*id),
             Target::Exchange(name) => self.onward.push(name),
@@ -441,10 +490,8 @@ impl<'a> Walk<'a, '_> {
         }
     }
 
-    fn go_through(&mut self, filtered: &'a FilteredTarget) {
-        let has_one_key = self.publication.routing_keys.len() == 1;
-        let is_new = has_one_key || self.evaluated.get_or_insert_default().insert(std::ptr::from_ref(filtered));
-        if is_new && filtered.admits(self.publication.candidate) {
+    fn go_through(&mut self, filtered: &'a Arc<FilteredTarget>) {
+        if filtered.admits(self.publication.candidate) {
             self.go(&filtered.target);
         }
     }

@@ -86,11 +86,12 @@ impl TopicTrie {
         self.nodes().flat_map(|node| node.targets.iter())
     }
 
-    /// Calls `found` for each target of each pattern that matches `key`.
-    pub(super) fn matches<'a>(&'a self, key: &[u8], mut found: impl FnMut(&'a Target)) {
-        let (mut reached, mut next) = (Vec::new(), Vec::new());
+    /// Calls `found` with the targets of each pattern that matches `key`. Returns how many places in patterns it has tried.
+    pub(super) fn matches<'a>(&'a self, key: &[u8], mut found: impl FnMut(&'a Targets)) -> usize {
+        let (mut reached, mut next, mut tried) = (Vec::new(), Vec::new(), 0);
         Place { node: &self.root, rest: &[], is_after_hash: false }.reach(&mut reached);
         for word in words(key) {
+            tried += reached.len();
             for place in reached.drain(..) {
                 next.extend(place.is_after_hash.then_some(place));
                 place.after(word).into_iter().chain(place.after(STAR)).for_each(|after| after.reach(&mut next));
@@ -100,8 +101,9 @@ impl TopicTrie {
             std::mem::swap(&mut reached, &mut next);
         }
         for place in reached.into_iter().filter(|place| place.rest.is_empty()) {
-            place.node.targets.iter().for_each(&mut found);
+            found(&place.node.targets);
         }
+        tried
     }
 }
 
@@ -205,7 +207,7 @@ mod tests {
         (1..=255).rev().for_each(|length| trie.add(&deep[..length], target.clone()));
         (1..255).for_each(|length| trie.remove(&deep[..length], &target));
         let mut found = 0;
-        trie.matches(&deep, |_| found += 1);
+        trie.matches(&deep, |targets| found += targets.iter().count());
         assert_eq!((trie.nodes().count(), found), (2, 1));
     }
 }

@@ -95,8 +95,17 @@ impl Selector {
     }
 
     /// About how many bytes an evaluation visits at most.
-    pub(crate) fn effort(&self, properties: &Properties) -> usize {
-        4 * self.text_bytes + (self.inputs.searches + self.text_bytes / 64) * properties.as_bytes().len()
+    pub fn effort(&self, properties: &Properties) -> usize {
+        self.fixed_effort() + self.effort_per_byte() * properties.as_bytes().len()
+    }
+
+    pub(crate) fn fixed_effort(&self) -> usize {
+        4 * self.text_bytes
+    }
+
+    /// For each byte of a message's properties.
+    pub(crate) fn effort_per_byte(&self) -> usize {
+        self.inputs.searches + self.text_bytes / 64
     }
 
     /// How often its patterns may read a message's properties, after the first time.
