@@ -33,14 +33,15 @@
 //! - A write is synced before the next one starts. So damage in the last batch of the log is a torn write, and damage
 //!   in an earlier batch is corruption (`recovery`). When nothing is written for a while, an empty batch becomes the
 //!   last one (`durability_marker`).
-//! - At a start, the last batch may be in the page cache only. The start writes it again to a new file, and syncs it,
-//!   before it reports anything (`recovery`).
+//! - At a start, the last batch may be in the page cache only. The start writes it again, to a new file if there is
+//!   space, and syncs it before it reports anything (`recovery`).
 //! - A full segment is never written to again, except for its footer. The footer lists the records, so that a start
 //!   need not read them. It also has a checksum of the segment for scrubbing (`footer`, `scrub`).
 //! - A body that was moved to another segment stays readable at its old place until the caller uses the new one
 //!   (`relocation_reports`).
 //! - A segment of relocated bodies is complete and durable before it gets a segment's name (`attach_gc_segment`).
-//! - After a failed write or sync the journal refuses everything. It retries nothing (`writer`).
+//! - After a failed write or sync the journal refuses everything. It retries nothing (`writer`). A full disk is noticed
+//!   before the write begins, and that write can be repeated (`make_room`).
 //! - A segment is removed only when no later replay can need a record in it (`accounting`).
 //! - Old records in a file that is used again are never taken for new ones, and nobody else reads that file
 //!   (`segment_reuse`).
@@ -60,6 +61,7 @@ mod writing;
 
 pub use disk::backup_file_pinning::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
 pub use disk::filesystem::{DiskSpace, FileSystem, RealFileSystem, StoredFile};
+pub use disk::space_uses::SpaceUse;
 pub use maintenance::background_tasks::{CompletedTask, MaintenanceTask};
 pub use reading::reader::{EntryReader, JournalReader, ReadError};
 pub use reading::type_erased_reader::AnyReader;

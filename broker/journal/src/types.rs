@@ -226,6 +226,10 @@ pub struct Space {
     pub limit_bytes: u64,
     /// [`JournalConfig::reserve_bytes`], or 0 while the reserve is used up.
     pub reserve_bytes: u64,
+    /// [`JournalConfig::reserve_bytes`].
+    pub full_reserve_bytes: u64,
+    /// What is left in the open segment and in the next one, whose files have their space already.
+    pub unwritten_bytes: u64,
     /// Less than [`JournalConfig::low_space_bytes`] is free, or the reserve is used up. `low` becomes false only a
     /// quarter above the threshold, so that it does not flap. While the journal frees space, it may borrow up
     /// to two segments or half of the threshold, whichever is less.
@@ -367,7 +371,8 @@ impl Default for JournalConfig {
     }
 }
 
-/// All errors except [`JournalError::BatchTooLarge`] are final: the process ends.
+/// Errors are final and end the process, except [`JournalError::BatchTooLarge`] and those for which
+/// [`crate::Journal::may_retry`] is true.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     #[error("no space left for {operation} of {file}")]

@@ -4,6 +4,7 @@
 //! This file is called the *reserve*.
 
 use crate::disk::filesystem::{DiskSpace, FileSystem};
+use crate::disk::space_uses::SpaceUse;
 use crate::maintenance::background_tasks;
 use crate::types::{JournalConfig, JournalError, Space};
 use std::io;
@@ -14,6 +15,13 @@ pub(crate) const RESERVE: &str = "reserve";
 
 /// The free space is reported when it has changed by more than the size of the disk divided by this number.
 const NOTABLE_PART: u64 = 64;
+/// It is also reported when what the journal can still write has changed by this part of itself.
+const NOTABLE_PART_OF_REST: u64 = 32;
+
+/// Shows whether a write would find space.
+const PROBE: &str = "probe.tmp";
+/// Without a reserve, footers leave this much free, or a quarter of a segment if that is less.
+const KEPT_FROM_FOOTERS: u64 = 1 << 20;
 
 /// After a failed attempt to create the reserve, the next attempt waits for this many calls of [`SpaceMonitor::poll`].
 /// While nothing is written, the calls are a second apart.
@@ -71,30 +79,24 @@ impl SpaceMonitor {
         Ok(())
     }
 
-    /// Returns a report if the free space has changed notably.
-    pub(crate) fn poll<F: FileSystem>(&mut self, fs: &F) -> Option<Space> {
+    /// Returns a report if the free space has changed notably. See [`Space::unwritten_bytes`].
+    pub(crate) fn poll<F: FileSystem>(&mut self, fs: &F, unwritten_bytes: u64) -> Option<Space> {
         self.is_outdated = false;
         self.seen = fs.space().ok()?;
-        let free_bytes = self.seen.free_bytes;
         // `low` ends only some way above the threshold, so that it does not flap.
-        let enough = if self.low { self.low_bytes + self.low_bytes / 4 } else { self.low_bytes };
+        let enough = if self.low { SpaceUse::ResumedPublishing.kept_bytes(self.low_bytes) } else { self.low_bytes };
         let lent = if self.is_lending { self.loan_bytes() } else { 0 };
-        self.low = free_bytes < enough - lent || !self.has_reserve;
-        let spare_files = if self.has_plenty() { self.spare_files.len() as u64 } else { 0 };
-        let free_bytes = free_bytes + spare_files * self.segment_bytes;
-        let space = Space {
-            total_bytes: self.seen.total_bytes,
-            free_bytes,
-            limit_bytes: self.low_bytes,
-            reserve_bytes: if self.has_reserve { self.reserve_bytes } else { 0 },
-            low: self.low,
-        };
+        self.low = self.seen.free_bytes < enough - lent || !self.has_reserve;
+        let space = self.report(unwritten_bytes);
         let notable = self.reported.is_none_or(|last| {
             let part = space.total_bytes / NOTABLE_PART;
             // A queue that is to be copied to this member may wait for space although publishers are not blocked. It
             // learns of new space only from these reports, so report each change by half a segment.
             let notable = if self.low_bytes > 0 { part.min(self.segment_bytes / 2) } else { part };
-            last.low != space.low || last.free_bytes.abs_diff(free_bytes) > notable
+            let writable_bytes = space.writable_bytes();
+            last.low != space.low
+                || last.free_bytes.abs_diff(space.free_bytes) > notable
+                || last.writable_bytes().abs_diff(writable_bytes) > writable_bytes / NOTABLE_PART_OF_REST
         });
         self.looks_to_wait = self.looks_to_wait.saturating_sub(1);
         if notable {
@@ -102,6 +104,19 @@ impl SpaceMonitor {
             self.looks_to_wait = 0;
         }
         notable.then_some(space)
+    }
+
+    pub(crate) fn report(&self, unwritten_bytes: u64) -> Space {
+        let spare_files = if self.has_plenty() { self.spare_files.len() as u64 } else { 0 };
+        Space {
+            total_bytes: self.seen.total_bytes,
+            free_bytes: self.seen.free_bytes + spare_files * self.segment_bytes,
+            limit_bytes: self.low_bytes,
+            reserve_bytes: if self.has_reserve { self.reserve_bytes } else { 0 },
+            full_reserve_bytes: self.reserve_bytes,
+            unwritten_bytes,
+            low: self.low,
+        }
     }
 
     /// The next look judges by this limit alone, without the margin for ending an alarm, and is reported.
@@ -119,7 +134,8 @@ impl SpaceMonitor {
 
     /// Whether the disk is far enough from being full to keep [`Self::spare_files`].
     pub(crate) fn has_plenty(&self) -> bool {
-        !self.low && self.seen.free_bytes >= self.low_bytes.saturating_mul(2).saturating_add(self.segment_bytes)
+        let kept_bytes = SpaceUse::SpareFiles.kept_bytes(self.low_bytes);
+        !self.low && self.seen.free_bytes >= kept_bytes.saturating_add(self.segment_bytes)
     }
 
     /// What can still be written before publishers are blocked. Unlimited if the file system does not tell its size.
@@ -135,7 +151,8 @@ impl SpaceMonitor {
     /// How far a pass may take the free space below the alarm's limit. Otherwise, the work that prevents the alarm on a
     /// small volume would raise it.
     fn loan_bytes(&self) -> u64 {
-        if self.low { 0 } else { (self.low_bytes / 2).min(2 * self.segment_bytes) }
+        let max_bytes = self.low_bytes - SpaceUse::GarbageCollection.kept_bytes(self.low_bytes);
+        if self.low { 0 } else { max_bytes.min(2 * self.segment_bytes) }
     }
 
     /// What a pass can write before publishers are blocked.
@@ -144,9 +161,37 @@ impl SpaceMonitor {
         self.headroom_bytes().saturating_add(self.loan_bytes()).saturating_sub(overdrawn)
     }
 
-    /// Whether there is enough space to retry operations that failed for lack of space.
-    pub(crate) fn has_space(&self) -> bool {
-        self.seen.free_bytes >= self.low_bytes.max(1)
+    /// Whether a footer of this size leaves enough space for the log.
+    pub(crate) fn fits_footer(&self, bytes: usize) -> bool {
+        self.seen.free_bytes >= bytes as u64 + KEPT_FROM_FOOTERS.min(self.segment_bytes / 4)
+    }
+
+    pub(crate) fn has_spent_reserve(&self) -> bool {
+        !self.has_reserve
+    }
+
+    /// The size of a segment that is created now. Below the alarm's limit, it takes at most half of the free space. Only
+    /// a full segment can be freed, and that needs space for the next one.
+    pub(crate) fn next_segment_bytes<F: FileSystem>(&mut self, fs: &F) -> Result<u64, JournalError> {
+        let free_bytes = || fs.space().ok().filter(|space| space.total_bytes > 0).map(|space| space.free_bytes);
+        let Some(mut free) = free_bytes().filter(|free| *free < self.low_bytes || !self.has_reserve) else {
+            return Ok(self.segment_bytes);
+        };
+        if free < self.segment_bytes / 2 && self.has_reserve && self.spend_reserve(fs)? {
+            free = free_bytes().unwrap_or(free);
+        }
+        Ok(self.segment_bytes.min(free / 2))
+    }
+
+    /// Fails if a write of this size would find no space, not even in the reserve.
+    pub(crate) fn probe<F: FileSystem>(&mut self, fs: &F, bytes: u64) -> Result<(), JournalError> {
+        if self.has_reserve && bytes <= self.reserve_bytes.max(self.seen.free_bytes / 2) {
+            return Ok(());
+        }
+        self.with_space(fs, || {
+            fs.create(PROBE, bytes).map(drop).map_err(|error| JournalError::io("create", PROBE, error))
+        })?;
+        fs.remove(PROBE).map_err(|error| JournalError::io("remove", PROBE, error))
     }
 
     /// Called when there was no space for the reserve, whatever the number of free bytes says.

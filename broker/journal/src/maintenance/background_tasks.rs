@@ -41,6 +41,8 @@ pub(crate) struct Sealing<F: FileSystem> {
     pub end: u32,
     pub footer: Vec<u8>,
     pub segment: Segment<F>,
+    /// Whether the footer may make the file longer.
+    pub may_grow: bool,
 }
 
 pub(crate) struct CheckpointFile {
@@ -154,7 +156,9 @@ impl<F: FileSystem> MaintenanceTask<F> {
             }
             TaskKind::Shrink { name } => Outcome::Reclaimed(shrink(&fs, name)),
             TaskKind::Seal(sealing) => {
-                let Sealing { number, end, footer, segment } = &sealing;
+                let Sealing { number, end, footer, segment, may_grow } = &sealing;
+                let has_space = |len| u64::from(*end) + footer.len() as u64 <= len;
+                let footer = if *may_grow || segment.file.len().is_ok_and(has_space) { &footer[..] } else { &[] };
                 let footer_bytes = seal(&segment.file, &segment_name(*number), *end, footer);
                 Outcome::Sealed { sealing, footer_bytes }
             }

@@ -113,8 +113,26 @@ impl<F: FileSystem> Scheduler<F> {
         self.spare.is_some() || !self.space.spare_files.is_empty()
     }
 
+    /// Whether that file was created ahead of time. Those of dead segments count as free space.
+    pub(crate) fn has_prepared_spare(&self) -> bool {
+        self.spare.is_some()
+    }
+
     pub(crate) fn is_pass_complete(&self) -> bool {
         self.pass.as_ref().is_some_and(|pass| pass.is_complete)
+    }
+
+    /// Schedules as many refused footers as fit together.
+    fn retry_footers(&mut self) {
+        if self.refused.is_empty() {
+            return;
+        }
+        let mut bytes: usize = self.retried.iter().map(|sealing| sealing.footer.len()).sum();
+        let fitting = self.refused.extract_if(.., |sealing| {
+            bytes += sealing.footer.len();
+            self.space.fits_footer(bytes)
+        });
+        self.retried.extend(fitting);
     }
 
     pub(crate) fn new_number(&mut self) -> u32 {
@@ -164,7 +182,8 @@ impl<F: FileSystem> Journal<F> {
         let scheduler = &mut self.scheduler;
         if let Some(Unsealed { sealed, segment, footer }) = scheduler.unsealed.pop_front() {
             let footer = footer.finish(&sealed);
-            return Some(TaskKind::Seal(Sealing { number: sealed.number, end: sealed.end, footer, segment }));
+            let may_grow = !scheduler.space.has_spent_reserve() || scheduler.space.fits_footer(footer.len());
+            return Some(TaskKind::Seal(Sealing { number: sealed.number, end: sealed.end, footer, segment, may_grow }));
         }
         // Removals and checkpoints free space, so they come before footers that were refused for lack of space.
         if let Some(task) = self.background_checkpoint_task().or_else(|| self.reclaim_task()) {
@@ -172,7 +191,7 @@ impl<F: FileSystem> Journal<F> {
         }
         let scheduler = &mut self.scheduler;
         if let Some(sealing) = scheduler.retried.pop() {
-            return Some(TaskKind::Seal(sealing));
+            return Some(TaskKind::Seal(Sealing { may_grow: true, ..sealing }));
         }
         if scheduler.space.wants_reserve() {
             return Some(TaskKind::Reserve { size_bytes: scheduler.space.reserve_bytes() });
@@ -184,8 +203,9 @@ impl<F: FileSystem> Journal<F> {
         let (filled, size_bytes) = (self.active_bytes(), self.segment_bytes());
         let are_batches_small = filled <= self.active_batches() * SMALL_BATCH_BYTES;
         let scheduler = &mut self.scheduler;
-        let is_due =
-            scheduler.is_pass_complete() || scheduler.wants_spares && filled >= preallocation::made_at(size_bytes);
+        // During the alarm, free space is worth more than faster syncs.
+        let is_wanted = scheduler.wants_spares && !scheduler.space.is_low();
+        let is_due = scheduler.is_pass_complete() || is_wanted && filled >= preallocation::made_at(size_bytes);
         if is_due && !scheduler.has_spare() && !scheduler.spare_refused {
             return Some(TaskKind::Spare { number: scheduler.new_number(), size_bytes });
         }
@@ -316,7 +336,8 @@ impl<F: FileSystem> Journal<F> {
         let became_idle = self.prove_when_idle()?;
         let fs = self.file_system().clone();
         let was_low = self.scheduler.space.is_low();
-        if let Some(space) = self.scheduler.space.poll(&fs) {
+        let unwritten_bytes = self.unwritten_bytes();
+        if let Some(space) = self.scheduler.space.poll(&fs, unwritten_bytes) {
             if space.low && !was_low {
                 self.alarm_began();
             }
@@ -329,9 +350,7 @@ impl<F: FileSystem> Journal<F> {
         } else if became_idle || self.scheduler.idle_proof.is_idle() {
             self.give_up_surplus();
         }
-        if self.scheduler.space.has_space() {
-            self.scheduler.retried.append(&mut self.scheduler.refused);
-        }
+        self.scheduler.retry_footers();
         self.name_pinning(became_idle);
         let report = MaintenanceReport {
             moves: self.scheduler.moves.next_report(),

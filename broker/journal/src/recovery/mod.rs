@@ -17,11 +17,13 @@
 //! | `newest_segment` | the newest segment, which may end in a torn write |
 //! | `older_segment_fallback` | what older segments can tell about damage |
 //! | `unreadable_files` | files that the disk could not read |
+//! | `exhausted_disk` | the space for a start on a full volume |
 //! | `replay` | finds what each group has on disk |
 //! | `dry_run` | the steps of a start that change nothing |
 //! | `inspection` | reports on the files of a stopped member |
 
 mod dry_run;
+mod exhausted_disk;
 pub(crate) mod inspection;
 mod newest_segment;
 mod older_segment_fallback;
@@ -287,6 +289,7 @@ impl<F: FileSystem> Recovery<F> {
                 self.leftovers.push(name);
             }
         }
+        self.borrow_space_of_footers(&listed);
         let mut ahead = listed.values().filter(|sealed| present.contains(&sealed.number));
         ahead.by_ref().take(FOOTERS_AHEAD).for_each(|sealed| self.read_ahead(sealed));
         let uncopied = self.uncopied(&newest, &listed, &present)?;

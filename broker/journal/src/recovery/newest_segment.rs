@@ -36,6 +36,8 @@ pub(super) struct NewestSegment {
     pub(super) older: Option<Vec<SealedSegment>>,
     /// The segment has a footer. So it was full, and another segment was begun.
     was_sealed: bool,
+    /// The last batch was made durable where it is, and needs no copy.
+    is_rewritten: bool,
 }
 
 impl NewestSegment {
@@ -86,8 +88,11 @@ impl<F: FileSystem> Recovery<F> {
             self.record_unreadable(&name, &whole, spared);
             let unreadable_end = whole.unreadable_end();
             let WholeSegment { file, bytes, .. } = whole;
+            let intact = bytes.get(..end.cut as usize).filter(|_| header.is_some() && unreadable_end == 0);
+            let is_rewritten =
+                self.rewrite_last_batch(&file, &name, intact.unwrap_or_default(), scanned.found.last())?;
             if header.is_some() {
-                scanned.complete_footer(&bytes, end.last_sequence.saturating_sub(1), end.cut);
+                scanned.complete_footer(&bytes, end.last_sequence.saturating_sub(u64::from(!is_rewritten)), end.cut);
             }
             let was_sealed =
                 Footer::load(&file, end.cut as u32).is_some_and(|found| (found.number, found.epoch) == (number, epoch));
@@ -108,6 +113,7 @@ impl<F: FileSystem> Recovery<F> {
                 made_bytes,
                 older,
                 was_sealed,
+                is_rewritten,
             }));
         }
         Ok(None)
@@ -170,7 +176,8 @@ impl<F: FileSystem> Recovery<F> {
             self.cuts.extend(is_read.then(|| (name.clone(), end.cut)));
             // The scan returns a damaged batch only if a later batch header proves that it was durable. So a damaged
             // batch at the end counts as proven.
-            let is_proven = !matches!(scanned.last(), Some(Scanned::Batch(batch)) if batch.damaged.is_empty());
+            let is_damaged = !matches!(scanned.last(), Some(Scanned::Batch(batch)) if batch.damaged.is_empty());
+            let is_proven = is_damaged || newest.is_rewritten;
             let last = scanned.len() - 1;
             for (position, found) in scanned.into_iter().enumerate() {
                 self.take(number, found, position == last && !is_proven);
@@ -184,7 +191,7 @@ impl<F: FileSystem> Recovery<F> {
                 proven: end.last_sequence - u64::from(!is_proven),
             };
             self.keep(sealed);
-            let footer = footer.filter(|_| is_read && !was_sealed && !is_proven);
+            let footer = footer.filter(|_| is_read && !was_sealed && !is_damaged);
             if let (Some(footer), Some(segment)) = (footer, self.segments.get(&number)) {
                 self.unsealed.push(Unsealed { sealed, segment: Arc::clone(segment), footer });
             }

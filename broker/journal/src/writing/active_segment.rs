@@ -44,9 +44,9 @@ impl<F: FileSystem> NewFile<F> {
     }
 }
 
-/// Creates a file with a durable name for a segment, with space for at least `needed_bytes`. On a full disk, the file
-/// gets the space of the reserve. If that is not enough for a whole segment, the file is made smaller: the journal must
-/// still be able to write the records with which it frees space.
+/// Creates a file with a durable name for a segment, with space for at least `needed_bytes`. On a nearly full disk, the
+/// file is smaller than usual, or gets the space of the reserve: the journal must still be able to write the records
+/// with which it frees space.
 pub(crate) fn create_file<F: FileSystem>(
     fs: &F,
     config: &JournalConfig,
@@ -57,7 +57,8 @@ pub(crate) fn create_file<F: FileSystem>(
     let name = segment_name(number);
     let block = u64::from(config.block_bytes);
     let min_bytes = align_up(needed_bytes, block) + SPARE_BLOCKS * block;
-    let mut size_bytes = config.segment_bytes.max(min_bytes);
+    let mut size_bytes =
+        align_up(scheduler.space.next_segment_bytes(fs)?, block).min(config.segment_bytes).max(min_bytes);
     let file = loop {
         let create = || fs.create(&name, size_bytes).map_err(|error| JournalError::io("create", &name, error));
         match scheduler.space.with_space(fs, create) {

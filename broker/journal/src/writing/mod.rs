@@ -3,6 +3,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `writer` | the journal itself, which writes batches |
+//! | `make_room` | the disk space of a write |
 //! | `batch_buffer` | the bytes of the batch that is being written |
 //! | `active_segment` | the segment that is written to, and how the next one begins |
 //! | `attach_gc_segment` | adds a segment that was built beside the log |
@@ -14,4 +15,5 @@ mod attach_gc_segment;
 pub(crate) mod batch_buffer;
 pub(crate) mod durability_marker;
 pub(crate) mod internal_records;
+mod make_room;
 pub(crate) mod writer;

@@ -22,7 +22,7 @@ use crate::reading::reader::{JournalReader, ReadableSegment};
 use crate::recovery;
 use crate::types::{
     Batch, Checkpoint, Corruption, HardState, JournalConfig, JournalError, Location, Op, RaftGroupKey, Recovered,
-    Usage, Written, WrittenRecord,
+    Space, Usage, Written, WrittenRecord,
 };
 use crate::writing::active_segment::{ActiveSegment, NewFile, begin_segment, create_file};
 use crate::writing::batch_buffer::BatchBuffer;
@@ -79,11 +79,11 @@ pub(crate) struct Resume<F: FileSystem> {
 
 /// The records of one call, and the work before and after writing them.
 #[derive(Default)]
-struct Plan {
-    records: Vec<Record>,
+pub(super) struct Plan {
+    pub records: Vec<Record>,
     /// Checkpoints that are stored as files, with the files' names.
-    checkpoints: Vec<(String, RaftGroupKey, Checkpoint)>,
-    identity: Option<Bytes>,
+    pub checkpoints: Vec<(String, RaftGroupKey, Checkpoint)>,
+    pub identity: Option<Bytes>,
     /// Checkpoint files that are outdated after the write.
     superseded: Vec<String>,
 }
@@ -132,13 +132,15 @@ impl<F: FileSystem> Journal<F> {
 
     /// Makes all batches durable with one sync, in this order. A crash keeps all of the records or none.
     ///
-    /// After an error other than [`JournalError::BatchTooLarge`], the records may or may not be durable. The journal
-    /// then refuses all further writes, because the page cache cannot be trusted after a failed sync.
+    /// Nothing is written if the error is [`JournalError::BatchTooLarge`], or if [`Journal::may_retry`] is true for it.
+    /// After any other error, the records may or may not be durable. The journal then refuses all further writes,
+    /// because the page cache cannot be trusted after a failed sync.
     pub fn write_many(&mut self, batches: &[Batch]) -> Result<Vec<Written>, JournalError> {
         if self.poisoned {
             return Err(JournalError::Poisoned);
         }
         let plan = self.plan(batches)?;
+        self.make_room(&plan).inspect_err(|error| self.poisoned = !matches!(error, JournalError::NoSpace { .. }))?;
         self.record_checkpoint_ops(batches);
         for op in batches.iter().flat_map(|batch| &batch.ops) {
             match op {
@@ -221,13 +223,6 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn carry_out(&mut self, mut plan: Plan) -> Result<Vec<Location>, JournalError> {
-        for (name, key, checkpoint) in &plan.checkpoints {
-            let store = || checkpoint::store(&self.fs, name, *key, checkpoint);
-            self.scheduler.space.with_space(&self.fs, store)?;
-        }
-        if !plan.checkpoints.is_empty() {
-            self.sync_dir()?;
-        }
         let locations = self.append(&mut plan.records, true)?;
         if let Some(bytes) = plan.identity {
             self.identity_changes += 1;
@@ -254,7 +249,7 @@ impl<F: FileSystem> Journal<F> {
 
     /// Whether a batch of this size needs a new segment. A batch that is larger than an empty segment gets a larger
     /// segment.
-    fn is_full_for(&self, bytes: u64) -> bool {
+    pub(super) fn is_full_for(&self, bytes: u64) -> bool {
         !self.is_fresh() && bytes > self.active_free_bytes()
     }
 
@@ -489,6 +484,16 @@ impl<F: FileSystem> Journal<F> {
         self.active.size_bytes.saturating_sub(self.active.position)
     }
 
+    /// The free space at the last measurement.
+    pub fn space(&self) -> Space {
+        self.scheduler.space.report(self.unwritten_bytes())
+    }
+
+    /// See [`Space::unwritten_bytes`].
+    pub(crate) fn unwritten_bytes(&self) -> u64 {
+        self.active_free_bytes() + if self.scheduler.has_prepared_spare() { self.config.segment_bytes } else { 0 }
+    }
+
     pub(crate) fn is_poisoned(&self) -> bool {
         self.poisoned
     }
@@ -503,7 +508,7 @@ impl<F: FileSystem> Journal<F> {
         self.poisoned = false;
     }
 
-    fn sync_dir(&self) -> Result<(), JournalError> {
+    pub(super) fn sync_dir(&self) -> Result<(), JournalError> {
         self.fs.sync_dir().map_err(|error| JournalError::io("sync", "the data directory", error))
     }
 

@@ -354,3 +354,79 @@ fn a_segment_in_preparation_can_be_used_on_a_full_disk() {
     let Some(Op::Entry { index: next, .. }) = entries.next() else { unreachable!("they have no end") };
     assert_eq!(recovered.groups[0].entries.len() as u64, next - 1);
 }
+
+const LARGE_BYTES: usize = 6_000;
+
+fn large_entry(index: u64) -> Batch {
+    let op = Op::Entry { key: test_key(1), index, term: 1, payload: vec![index as u8; LARGE_BYTES].into() };
+    Batch { id: BatchId(index), ops: vec![op] }
+}
+
+fn config_with_reserve(nonce: u64) -> JournalConfig {
+    let config = small_config(nonce);
+    JournalConfig { reserve_bytes: 2 * config.segment_bytes, low_space_bytes: 4 * config.segment_bytes, ..config }
+}
+
+/// A journal whose own entries have taken the last space, and the last index in it.
+fn filled_to_the_end() -> (SimDisk, Journal<SimDisk>, u64) {
+    let disk = SimDisk::default();
+    disk.set_capacity(Some(40 * small_config(1).segment_bytes));
+    let (mut journal, _) = Journal::open(disk.clone(), config_with_reserve(1)).expect("open");
+    let mut last = 0;
+    while journal.write(&large_entry(last + 1)).is_ok() {
+        last += 1;
+        while run_task(&mut journal) {}
+        kept_up(&mut journal);
+    }
+    (disk, journal, last)
+}
+
+#[test]
+fn a_write_that_finds_no_space_can_be_repeated() {
+    let (disk, mut journal, last) = filled_to_the_end();
+    let machine = Bytes::from(vec![7; 2_000]);
+    let mut batch = large_entry(last + 1);
+    batch.ops.push(Op::Checkpoint { key: test_key(2), index: 1, term: 1, conf: Bytes::new(), machine });
+    batch.ops.push(Op::Identity(Bytes::from_static(b"me")));
+    let used_bytes = disk.used_bytes();
+    for more_bytes in (0..).step_by(500) {
+        disk.set_capacity(Some(used_bytes + more_bytes));
+        match journal.write(&batch) {
+            Ok(_) => break,
+            Err(error) => assert!(journal.may_retry(&error), "with {more_bytes} bytes: {error}"),
+        }
+        kept_up(&mut journal);
+    }
+    drop(journal);
+    disk.set_capacity(None);
+    let (_, recovered) = Journal::open(disk, config_with_reserve(2)).expect("open again");
+    assert_eq!((recovered.groups[0].entries.len() as u64, recovered.findings), (last + 1, vec![]));
+    assert!(recovered.groups[1].checkpoint.is_some() && recovered.identity.is_some());
+}
+
+/// Regression: the start needed space for a copy of the last batch, and failed for ever.
+#[test]
+fn a_journal_that_has_filled_its_disk_starts_and_frees_space() {
+    for power_losses in 0..3 {
+        let (disk, journal, last) = filled_to_the_end();
+        drop(journal);
+        disk.set_capacity(Some(disk.used_bytes()));
+        for nonce in 0..power_losses {
+            drop(Journal::open(disk.clone(), config_with_reserve(10 + nonce)).expect("open on a full disk"));
+            disk.power_loss(&mut holdfast_sim::rng::Rng::new(nonce));
+        }
+        let (mut journal, recovered) =
+            Journal::open(disk.clone(), config_with_reserve(2)).expect("open on a full disk");
+        assert_eq!((recovered.groups[0].entries.len() as u64, recovered.findings), (last, vec![]));
+        assert!(kept_up(&mut journal).space.is_some_and(|space| space.low) && journal.write_interval_us() > 0);
+        write(&mut journal, compacted(test_key(1), last, vec![last]));
+        let is_recovered = |journal: &mut Journal<SimDisk>| {
+            run_task(journal);
+            kept_up(journal).space.is_some_and(|space| !space.low)
+        };
+        assert!((0..100).any(|_| is_recovered(&mut journal)), "{:?}", journal.space());
+        drop(journal);
+        let (_, recovered) = Journal::open(disk, config_with_reserve(3)).expect("open again");
+        assert_eq!((recovered.groups[0].bodies.len(), recovered.findings), (1, vec![]));
+    }
+}
