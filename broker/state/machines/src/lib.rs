@@ -5,6 +5,7 @@
 
 pub mod codec;
 pub mod command_deduplication;
+mod disk_effect;
 pub mod field_table;
 pub mod ids;
 pub mod in_place_restore_types;
@@ -24,6 +25,7 @@ pub mod tenant_memory_accounts;
 pub mod time;
 mod version;
 
+pub use disk_effect::DiskEffect;
 pub use machine::{AnyEffect, AnyMachine, ApplyMeta, Machine};
 pub use router::murmur2;
 pub use router::{Candidate, Effort, Publication, RouteError, Router, Verdicts};

@@ -213,6 +213,10 @@ impl MachineVersion {
     pub const ODD_METADATA_VOTERS: MachineVersion = MachineVersion(14);
     /// A member without a lease of the metadata asks which others have one, to hand its leaderships over to them.
     pub const LEASE_HANDOVERS: MachineVersion = MachineVersion(14);
+    /// Members report each change of their free space, and what their journals can still write.
+    pub const SPACE_REPORTS: MachineVersion = MachineVersion(14);
+    /// Adds [`crate::queue::QueueCommand::PurgeWithDeadLetters`].
+    pub const PURGED_DEAD_LETTERS: MachineVersion = MachineVersion(14);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(14);
 }

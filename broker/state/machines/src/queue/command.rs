@@ -143,6 +143,9 @@ pub enum QueueCommand {
         /// The queue to empty.
         queue: QueueId,
     },
+    /// Request. As `Purge`, and also drops and counts the dead letters that wait in the queue. Needs
+    /// [`MachineVersion::PURGED_DEAD_LETTERS`].
+    PurgeWithDeadLetters { queue: QueueId },
     /// Request. Asks for the queue's counts.
     Stat {
         /// The queue to count.
@@ -383,6 +386,7 @@ codec_enum!(QueueCommand, "queue command" {
     124 => Browse { wanted },
     125 => OfferMoved { queue, message },
     10 => Purge { queue },
+    35 => PurgeWithDeadLetters { queue },
     11 => Stat { queue },
     12 => Recover { channel },
     13 => ChannelClosed { channel },
@@ -461,6 +465,7 @@ impl QueueCommand {
             | QueueCommand::SubscribeToMove { queue, .. }
             | QueueCommand::Browse { wanted: WantedPage { queue, .. } }
             | QueueCommand::Purge { queue }
+            | QueueCommand::PurgeWithDeadLetters { queue }
             | QueueCommand::Mqtt { queue, .. }
             | QueueCommand::PublishOnce { queue, .. }
             | QueueCommand::Stat { queue }

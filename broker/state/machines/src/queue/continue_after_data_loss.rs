@@ -16,6 +16,7 @@ pub(super) fn depends_on_queue_state(command: &QueueCommand) -> bool {
         | QueueCommand::GetToMove { .. }
         | QueueCommand::Assign { .. }
         | QueueCommand::Purge { .. }
+        | QueueCommand::PurgeWithDeadLetters { .. }
         | QueueCommand::Trim { .. }
         | QueueCommand::DeleteRecords { .. }
         | QueueCommand::Compact { .. }

@@ -370,8 +370,8 @@ impl DeadLetters {
         self.waiting.iter().map(|waiting| waiting.message.at.index)
     }
 
-    /// Removes the dead letters of a deleted queue, since the name of its dead-letter exchange is deleted with it.
-    /// Returns the index of the log entry of each.
+    /// Removes the dead letters of a queue that is purged, or deleted with the name of its dead-letter exchange. Returns
+    /// the index of the log entry of each.
     pub(super) fn forget(&mut self, queue: QueueId) -> Vec<u64> {
         let spans: Vec<Span> = self.waiting_of(queue).map(|waiting| Span::one(waiting.number)).collect();
         self.stored(&spans)

@@ -142,6 +142,16 @@ impl QueueMachine {
         }
     }
 
+    /// Drops the dead letters that wait in a queue, and returns their number.
+    pub(super) fn drop_dead_letters_of(&mut self, queue: QueueId, effects: &mut Vec<QueueEffect>) -> u64 {
+        let gone = self.dead_letters.forget(queue);
+        if !gone.is_empty() {
+            self.release(&gone);
+            self.after_dead_letters_handled(effects);
+        }
+        gone.len() as u64
+    }
+
     /// Called after dead letters were stored in their target queues, parked, or returned to the line. Announces the
     /// dead letters that can be sent. Deletes queues that were only kept until their dead letters were stored.
     pub(super) fn after_dead_letters_handled(&mut self, effects: &mut Vec<QueueEffect>) {

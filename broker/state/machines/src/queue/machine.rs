@@ -489,6 +489,15 @@ impl QueueMachine {
                     other => other,
                 });
             }
+            QueueCommand::PurgeWithDeadLetters { queue } => {
+                self.version = self.version.max(MachineVersion::PURGED_DEAD_LETTERS);
+                return Some(match self.answer(QueueCommand::Purge { queue }, effects) {
+                    QueueReply::Purged { messages } => {
+                        QueueReply::Purged { messages: messages + self.drop_dead_letters_of(queue, effects) }
+                    }
+                    other => other,
+                });
+            }
             QueueCommand::DeadLettersStored { spans } => {
                 let stored = self.dead_letters.stored(&spans);
                 self.release(&stored);

@@ -1,9 +1,10 @@
-//! Slows down a follower that catches up from its leader's log, while its disk is about to be full.
+//! Slows down a follower that takes entries from its leader's log, while its disk is about to be full.
 //!
 //! The disk alarm stops only publishers. What a member has missed arrives at full speed in all its groups, and faster
-//! than garbage collection frees what it replaces. A full disk would end the member's process. So the follower drops
+//! than garbage collection frees what it replaces. A full disk would stop all its replicas. So the follower drops
 //! such appends for a while, and the leader sends them again as if they were lost.
 
+use holdfast_journal::SpaceUse;
 use holdfast_machines::time::Duration;
 use raft::eraftpb::Message;
 
@@ -14,26 +15,36 @@ use crate::snapshot::space_wait::SpaceWait;
 /// The pause ends if no space is freed for this long. Only later entries may free some, such as a purge.
 const MAX_STAGNATION: Duration = Duration::from_secs(10);
 
-/// The size of an append on disk, if it begins with a committed entry.
-fn missed_bytes(append: &Message) -> Option<u64> {
-    append.entries.first().filter(|first| first.index <= append.commit)?;
-    Some(append.entries.iter().map(|entry| entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES).sum())
-}
+/// Entries up to this size fit into the block that any write takes.
+const TINY_BYTES: u64 = 2 << 10;
 
 impl<E> Context<E> {
     /// Tells whether the append may be stored now. If so, its space is reserved until it is written.
     pub fn admits_append(&mut self, append: &Message) -> bool {
-        let Some(bytes) = missed_bytes(append) else { return true };
-        if self.disk_budget.allows_append(bytes) {
-            self.catch_up_wait = None;
-        } else if !self.disk_budget.is_small(bytes) {
-            let free_bytes = self.disk_budget.free_bytes();
-            let wait = self.catch_up_wait.get_or_insert(SpaceWait::new(free_bytes, self.now));
-            if wait.stagnation(free_bytes, self.now) < MAX_STAGNATION {
-                return false;
-            }
+        let by = match append.entries.first() {
+            Some(first) if first.index <= append.commit => SpaceUse::CatchUp,
+            Some(_) if self.disk_budget.is_low() => SpaceUse::Entry,
+            _ => return true,
+        };
+        let bytes = append.entries.iter().map(|entry| entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES).sum();
+        if self.disk_budget.allows_append(bytes, by) {
+            self.catch_up_wait.take_if(|_| by == SpaceUse::CatchUp);
+        } else if !self.may_pass_floor(bytes, by) {
+            return false;
         }
         self.writes.hold_until_written(self.disk_budget.reserve_append(bytes));
         true
+    }
+
+    fn may_pass_floor(&mut self, bytes: u64, by: SpaceUse) -> bool {
+        let budget = &self.disk_budget;
+        if by == SpaceUse::CatchUp && budget.is_small(bytes) && budget.allows_append(bytes, SpaceUse::Entry) {
+            return true;
+        }
+        if bytes <= TINY_BYTES {
+            return true;
+        }
+        let wait = self.catch_up_wait.get_or_insert(SpaceWait::new(budget.free_bytes(), self.now));
+        wait.stagnation(budget.free_bytes(), self.now) >= MAX_STAGNATION && budget.fits_append(bytes)
     }
 }

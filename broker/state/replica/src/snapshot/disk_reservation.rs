@@ -1,18 +1,12 @@
 //! Reserves disk space for incoming Raft snapshots, so that copying a long queue cannot fill the disk.
 //!
-//! A nearly full disk blocks all publishers, and a full one ends the member's process. The copy would then begin again
-//! after each restart, and fill the disk again.
+//! A nearly full disk blocks publishers, and a full one stops all replicas of the member.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_journal::Space;
+use holdfast_journal::{Space, SpaceUse};
 use holdfast_machines::time::{Duration, Instant};
-
-/// Even on a nearly full disk, a copy may take a small part of the space that must stay free: that space divided by
-/// this number. A lagging replica may hold many messages that were consumed meanwhile, and can drop them only after a
-/// small snapshot.
-const LITTLE_PART: u64 = 64;
 
 /// The disk space that copies of all replica hosts of a member have reserved or taken. Without this count, several
 /// copies that would each fit alone could fill the disk together, fail, and begin again for ever.
@@ -105,7 +99,7 @@ impl DiskBudget {
     /// Tells whether copies can take `bytes` more, and stay clear of the disk alarm. The margin is as large as the
     /// journal's reserve, which is enough for garbage collection to work in.
     pub fn has_headroom(&self, bytes: u64) -> bool {
-        let Space { total_bytes, free_bytes, limit_bytes, reserve_bytes, low } = self.space;
+        let Space { total_bytes, free_bytes, limit_bytes, reserve_bytes, low, .. } = self.space;
         total_bytes == 0 || (!low && free_bytes.saturating_sub(limit_bytes) >= self.taken() + bytes + reserve_bytes)
     }
 
@@ -114,11 +108,18 @@ impl DiskBudget {
         DiskReservation { of: self.reservations.clone(), bytes }
     }
 
-    /// Tells whether a follower that catches up can store `bytes` more, and leave half of the space that must stay free.
-    pub fn allows_append(&self, bytes: u64) -> bool {
-        let Space { total_bytes, free_bytes, limit_bytes, .. } = self.space;
-        let appending = self.reservations.0.appending.load(Ordering::Relaxed);
-        total_bytes == 0 || free_bytes >= appending + bytes + limit_bytes / 2
+    /// Tells whether a follower can store `bytes` more of log entries, for this use.
+    pub fn allows_append(&self, bytes: u64, by: SpaceUse) -> bool {
+        self.space.spare_bytes(by) >= self.appending() + bytes
+    }
+
+    /// Tells whether entries take at most half of all that the journal can still write.
+    pub fn fits_append(&self, bytes: u64) -> bool {
+        self.space.total_bytes == 0 || self.appending() + bytes <= self.space.writable_bytes() / 2
+    }
+
+    fn appending(&self) -> u64 {
+        self.reservations.0.appending.load(Ordering::Relaxed)
     }
 
     pub fn reserve_append(&self, bytes: u64) -> AppendReservation {
@@ -137,23 +138,30 @@ impl DiskBudget {
     /// Tells whether another copy of `bytes` leaves more free space than publishers need. True while nothing is known
     /// about the disk.
     pub fn has(&self, bytes: u64) -> bool {
-        let Space { total_bytes, free_bytes, limit_bytes, low, .. } = self.space;
-        let taken = bytes.saturating_add(self.reserved()).saturating_add(2 * limit_bytes);
-        total_bytes == 0 || (!low && free_bytes >= taken)
+        let taken = bytes.saturating_add(self.reserved());
+        self.space.total_bytes == 0 || !self.space.low && self.leaves_floor(taken, SpaceUse::DeferrableCopy)
+    }
+
+    fn leaves_floor(&self, bytes: u64, by: SpaceUse) -> bool {
+        self.space.free_bytes >= bytes.saturating_add(by.kept_bytes(self.space.limit_bytes))
     }
 
     /// Tells whether a snapshot that has brought `before` bytes may bring `more`. On a disk that is nearly full, a
     /// large snapshot must leave half of the space that must stay free. A small one is always accepted if it fits.
     pub fn allows_more(&self, before: u64, more: u64) -> bool {
-        let Space { free_bytes, limit_bytes, low, .. } = self.space;
-        let kept = if self.is_small(before + more) { 0 } else { limit_bytes / 2 };
-        !low || more == 0 || free_bytes >= self.taken() + more + kept
+        let bytes = self.taken() + more;
+        let fits = match self.is_small(before + more) {
+            true => bytes <= self.space.free_bytes,
+            false => self.leaves_floor(bytes, SpaceUse::CatchUp),
+        };
+        !self.space.low || more == 0 || fits
     }
 
     /// Tells whether a copy is small enough to be harmless on a disk that is nearly full. The caller must check that it
-    /// fits.
+    /// fits. A lagging replica may hold many messages that were consumed meanwhile, and can drop them only after a small
+    /// snapshot.
     pub fn is_small(&self, bytes: u64) -> bool {
-        bytes <= self.space.limit_bytes / LITTLE_PART
+        self.space.is_small(bytes)
     }
 
     /// Tells whether another copy is small, and fits beside all others.
@@ -234,10 +242,10 @@ mod tests {
         let reservations = DiskReservations::default();
         let (one, other) = (told(&reservations, 1_500), told(&reservations, 1_500));
         let unwritten = one.reserve_append(900);
-        assert!(other.allows_append(100) && !other.allows_append(101));
+        assert!(other.allows_append(100, SpaceUse::CatchUp) && !other.allows_append(101, SpaceUse::CatchUp));
         drop(unwritten);
-        assert!(other.allows_append(1_000));
-        assert!(DiskBudget::default().allows_append(1 << 30), "nothing is known about this disk");
+        assert!(other.allows_append(1_000, SpaceUse::CatchUp));
+        assert!(DiskBudget::default().allows_append(1 << 30, SpaceUse::CatchUp), "nothing is known about this disk");
     }
 
     /// The pauses grow because each snapshot that finds no space blocks all publishers for a while. If they are blocked

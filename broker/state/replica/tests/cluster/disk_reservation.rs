@@ -14,7 +14,7 @@ const LIMIT: u64 = 6_400;
 /// Reports to a member how many bytes are free, as its journal would.
 fn report_free_space(cluster: &mut Cluster, id: u64, free_bytes: u64) {
     let space =
-        Space { total_bytes: 1 << 30, free_bytes, limit_bytes: LIMIT, reserve_bytes: 0, low: free_bytes < LIMIT };
+        Space { total_bytes: 1 << 30, free_bytes, limit_bytes: LIMIT, low: free_bytes < LIMIT, ..Space::default() };
     let maintenance = MaintenanceReport { space: Some(space), ..MaintenanceReport::default() };
     cluster.with(id, |host, now| host.handle_maintenance(&maintenance, now));
 }

@@ -48,7 +48,8 @@ fn step(cluster: &mut Cluster, garbage_bytes: u64) {
     let free_bytes = VOLUME_BYTES - used_bytes(cluster) - garbage_bytes;
     assert!(free_bytes >= LIMIT_BYTES, "the copy raises the disk alarm");
     let reserve_bytes = 3 * MESSAGE_BYTES;
-    let space = Space { total_bytes: VOLUME_BYTES, free_bytes, limit_bytes: LIMIT_BYTES, reserve_bytes, low: false };
+    let space =
+        Space { total_bytes: VOLUME_BYTES, free_bytes, limit_bytes: LIMIT_BYTES, reserve_bytes, ..Space::default() };
     let report = MaintenanceReport { space: Some(space), ..MaintenanceReport::default() };
     cluster.with(3, |host, now| host.handle_maintenance(&report, now));
     cluster.run_ms(1);
