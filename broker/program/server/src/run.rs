@@ -56,6 +56,7 @@ use crate::storage::data_dir::DataDir;
 use crate::storage::disk_metrics::{DiskMeter, MeasuredFiles};
 use crate::storage::disk_space::{DiskStats, measure};
 use crate::storage::journal_thread::{self, JournalPauser, LAST_CHECKPOINTS_WITHIN};
+use crate::storage::wait_for_space::{self, SpaceWait};
 use crate::storage::wipe_demoted_primary;
 use crate::threads::disk_readers::Readers;
 use crate::threads::event_loop::{Core, Ended, Services};
@@ -131,14 +132,14 @@ fn run_from<F: Future<Output = Result<(), Failure>> + Send + 'static>(
         (Startup::new(metrics.disk.read_bytes.clone()), Budget::of_process(config.limits.connections));
     runtimes.sockets.spawn(startup.clone().watch());
     listeners.serve_during_start(&startup, tls.clone(), budget, &runtimes);
-    let (mut journal, mut recovered) = open_journal(&data_dir, config, metrics.disk.clone())?;
+    let (mut journal, mut recovered) = open_journal(&data_dir, config, metrics.disk.clone(), &startup)?;
     if let Some(pod) = Pod::own() {
         pod.claim(data_dir.path(), &config.advertise, !belongs_to_a_cluster(&recovered))?;
     }
     if let Some(own) = membership_of(&recovered).filter(|own| wipe_demoted_primary::is_demoted(&own.cluster_id)) {
         drop((journal, recovered));
         wipe_demoted_primary::drop_journal(&data_dir, &own.cluster_id)?;
-        (journal, recovered) = open_journal(&data_dir, config, metrics.disk.clone())?;
+        (journal, recovered) = open_journal(&data_dir, config, metrics.disk.clone(), &startup)?;
     }
     for finding in &recovered.findings {
         tracing::warn!("journal: {finding}");
@@ -260,7 +261,13 @@ fn warn_of_small_volume(config: &Config) {
 
 type OpenJournal = Journal<MeasuredFiles>;
 
-fn open_journal(data_dir: &DataDir, config: &Config, meter: DiskMeter) -> Result<(OpenJournal, Recovered), Failure> {
+/// Waits for as long as the volume has no space for it.
+fn open_journal(
+    data_dir: &DataDir,
+    config: &Config,
+    meter: DiskMeter,
+    startup: &Startup,
+) -> Result<(OpenJournal, Recovered), Failure> {
     let path = data_dir.journal();
     let to_failure = |kind, error: &dyn std::fmt::Display, remedy: &str| {
         let problem = format!("the data directory {} cannot be used: {error}", data_dir.path().display());
@@ -268,17 +275,28 @@ fn open_journal(data_dir: &DataDir, config: &Config, meter: DiskMeter) -> Result
     };
     let files = RealFileSystem::new(path)
         .map_err(|error| to_failure(ExitKind::Io, &error, "check the volume and its owner"))?;
-    let nonce = random_u64().map_err(|error| internal("cannot generate random numbers", &error))?;
     let segment_bytes = config.limits.journal_segment_mib << 20;
     let layout = JournalConfig {
         segment_bytes,
-        nonce,
         low_space_bytes: disk_free_limit_bytes(config),
         reserve_bytes: RESERVE_SEGMENTS * segment_bytes,
         ..JournalConfig::default()
     };
     let files = MeasuredFiles::new(files, meter);
-    let opened = Journal::open(files.clone(), layout);
+    let mut wait = SpaceWait::default();
+    let opened = loop {
+        let nonce = random_u64().map_err(|error| internal("cannot generate random numbers", &error))?;
+        match Journal::open(files.clone(), JournalConfig { nonce, ..layout }) {
+            Err(error @ JournalError::NoSpace { .. }) => {
+                let space = wait_for_space::space_before_start(data_dir.path(), &layout);
+                wait.log(&error, &space);
+                startup.set_full_disk(Some(wait_for_space::remedy(&space)));
+                wait_for_space::until_more_is_free(data_dir.path(), &space);
+            }
+            opened => break opened.inspect(|_| wait.end()),
+        }
+    };
+    startup.set_full_disk(None);
     files.started();
     opened.map_err(|error| match error {
         JournalError::IdentityDamaged | JournalError::LogMissing => to_failure(
@@ -294,7 +312,6 @@ fn open_journal(data_dir: &DataDir, config: &Config, meter: DiskMeter) -> Result
             &error,
             "let this process have more file descriptors (ulimit -n, LimitNOFILE): it needs one for each segment of its log",
         ),
-        JournalError::NoSpace { .. } => to_failure(ExitKind::Io, &error, "free space on the volume, or make it larger"),
         _ => to_failure(ExitKind::Io, &error, "check the volume"),
     })
 }

@@ -5,7 +5,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use axum::extract::Request;
@@ -23,8 +23,9 @@ const LOG_EVERY: Duration = Duration::from_secs(5);
 /// A start without any progress for this long hangs. One step can be the read of a whole segment from a throttled disk.
 const HANGS_AFTER: Duration = Duration::from_secs(600);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 enum Progress {
+    FullDisk { remedy: String },
     Reading { bytes: u64 },
     Replaying { replayed: u64, total: u64 },
 }
@@ -32,6 +33,7 @@ enum Progress {
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::FullDisk { remedy } => write!(f, "{STARTING}the disk is full: {remedy}"),
             Self::Reading { bytes } => write!(f, "{STARTING}read {} MiB of the journal", bytes >> 20),
             Self::Replaying { replayed, total } => write!(f, "{STARTING}replayed {replayed} of {total} log entries"),
         }
@@ -47,6 +49,8 @@ pub struct Startup {
     /// Cancelled with the first line of progress in the log. Until then probes wait, so a quick start goes unnoticed.
     slow: CancellationToken,
     hangs: AtomicBool,
+    /// What to do, while the journal has no space to open.
+    full_disk: Mutex<Option<String>>,
     finished: CancellationToken,
 }
 
@@ -62,7 +66,17 @@ impl Startup {
         self.finished.cancel();
     }
 
+    pub(crate) fn set_full_disk(&self, remedy: Option<String>) {
+        if remedy.is_some() {
+            self.slow.cancel();
+        }
+        *self.full_disk.lock().unwrap_or_else(PoisonError::into_inner) = remedy;
+    }
+
     fn progress(&self) -> Progress {
+        if let Some(remedy) = self.full_disk.lock().unwrap_or_else(PoisonError::into_inner).clone() {
+            return Progress::FullDisk { remedy };
+        }
         match self.replay.total() {
             0 => Progress::Reading { bytes: self.read_bytes.get() },
             total => Progress::Replaying { replayed: self.replay.replayed(), total },
@@ -75,11 +89,15 @@ impl Startup {
         while timeout(LOG_EVERY, self.finished.cancelled()).await.is_err() {
             self.slow.cancel();
             let progress = self.progress();
-            if progress != seen {
+            // A restart would not end that wait, which has its own lines in the log.
+            let waits_for_space = matches!(progress, Progress::FullDisk { .. });
+            if !waits_for_space {
+                tracing::info!("{progress}");
+            }
+            if progress != seen || waits_for_space {
                 (seen, advanced_at) = (progress, Instant::now());
             }
             self.hangs.store(advanced_at.elapsed() >= HANGS_AFTER, Ordering::Relaxed);
-            tracing::info!("{progress}");
         }
     }
 

@@ -70,14 +70,11 @@ impl DataDir {
             .open(path.join(LOCK))
             .map_err(|error| unusable(path, "written", &error))?;
         wait_for(&mut lock, path, timeout, FlockOperation::NonBlockingLockExclusive)?;
-        let note = |lock: &mut File| -> std::io::Result<()> {
-            lock.set_len(0)?;
-            lock.rewind()?;
-            write!(lock, "{}", std::process::id())?;
-            mark(path)?;
-            finish_begun(&RealDirOperations, path)
-        };
-        note(&mut lock).map_err(|error| unusable(path, "written", &error))?;
+        // The process id is only for messages, and a member must start on a full disk too.
+        let _ = lock.set_len(0).and_then(|()| lock.rewind()).and_then(|()| write!(lock, "{}", std::process::id()));
+        mark(path)
+            .and_then(|()| finish_begun(&RealDirOperations, path))
+            .map_err(|error| unusable(path, "written", &error))?;
         Ok(Self { path: path.to_path_buf(), journal: path.join(JOURNAL), _lock: lock })
     }
 

@@ -62,8 +62,11 @@ impl DiskStats {
 }
 
 pub fn measure(dir: &Path) -> Disk {
-    let free_bytes = rustix::fs::statvfs(dir).map_or(0, |stat| stat.f_bavail * stat.f_frsize);
-    Disk { used_bytes: used_bytes(dir, &mut HashSet::new()), free_bytes }
+    Disk { used_bytes: used_bytes(dir, &mut HashSet::new()), free_bytes: free_bytes(dir) }
+}
+
+pub(crate) fn free_bytes(dir: &Path) -> u64 {
+    rustix::fs::statvfs(dir).map_or(0, |stat| stat.f_bavail * stat.f_frsize)
 }
 
 /// Held files have several names, but are counted once.

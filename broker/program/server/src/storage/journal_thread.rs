@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use holdfast_engine::Input;
 use holdfast_engine::backup::{HoldCommand, HoldResult};
 use holdfast_journal::{
-    Batch, CompletedTask, FileSystem, HoldingFileSystem, Journal, JournalError, MaintenanceTask, Op,
+    Batch, CompletedTask, FileSystem, HoldingFileSystem, Journal, JournalError, MaintenanceTask, Op, Written,
 };
 use holdfast_recovery::journal_file_holds::HoldRecord;
 
@@ -18,6 +18,7 @@ use crate::backup::retain_files_until_copied::{HoldManager, NEARLY_FULL};
 use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::journal_pause::{JournalPause, PauseError, WorkPause};
+use crate::storage::wait_for_space::SpaceWait;
 use crate::threads::event_loop_inbox::{Arrival, Lane};
 
 /// Maximum number of batches and bytes in one write.
@@ -292,6 +293,9 @@ impl<F: HoldingFileSystem> Writer<F> {
                     return Ok(());
                 }
             }
+            if let (1.., interval_us @ 1..) = (bytes, self.journal.write_interval_us()) {
+                std::thread::sleep(Duration::from_micros(interval_us).saturating_sub(write_began.elapsed()));
+            }
             let began = Instant::now();
             let is_small = (1..SMALL_BYTES).contains(&bytes) && self.busy == 0 && !pauses;
             is_put_off = is_small && began - kept_up_at < MAINTENANCE_EVERY;
@@ -317,7 +321,7 @@ impl<F: HoldingFileSystem> Writer<F> {
             return Ok(true);
         }
         let began = Instant::now();
-        let written = self.journal.write_many(together)?;
+        let Some(written) = self.write_when_there_is_space(together)? else { return Ok(false) };
         let took = began.elapsed();
         self.metrics.sync_seconds.observe(took.as_secs_f64());
         self.metrics.journal_writes.inc();
@@ -328,6 +332,23 @@ impl<F: HoldingFileSystem> Writer<F> {
         together.clear();
         let at = Instant::now();
         Ok(self.inbox.send_blocking(Arrival::Written { reports: written, at }).is_ok())
+    }
+
+    /// Does only background work while the disk is full. Returns `None` if the core has ended.
+    fn write_when_there_is_space(&mut self, batches: &[Batch]) -> Result<Option<Vec<Written>>, JournalError> {
+        let mut wait = SpaceWait::default();
+        loop {
+            match self.journal.write_many(batches) {
+                Err(error) if self.journal.may_retry(&error) => {
+                    if !self.keep_up()? {
+                        return Ok(None);
+                    }
+                    wait.log(&error, &self.journal.space());
+                    std::thread::sleep(GRANT_EVERY);
+                }
+                written => return written.map(Some).inspect(|_| wait.end()),
+            }
+        }
     }
 
     /// Whether an order must wait until another thread has removed an older hold of the same name. All later orders
@@ -371,7 +392,11 @@ impl<F: HoldingFileSystem> Writer<F> {
         let until = Instant::now() + LAST_CHECKPOINTS_WITHIN;
         for last in work.try_iter() {
             match last {
-                Work::Write(batches, ..) => drop(self.journal.write_many(&batches)?),
+                Work::Write(batches, ..) => match self.journal.write_many(&batches) {
+                    // Nothing was promised about these batches, or about later ones.
+                    Err(error) if self.journal.may_retry(&error) => return self.journal.close(),
+                    written => drop(written?),
+                },
                 Work::Pause => return self.journal.close(),
                 Work::TaskDone | Work::Hold(_) | Work::LateHold(_) | Work::Limits { .. } | Work::End => {}
             }

@@ -8,4 +8,5 @@ pub(crate) mod journal_pause;
 pub(crate) mod journal_replacement;
 pub(crate) mod journal_thread;
 mod startup_read_retries;
+pub(crate) mod wait_for_space;
 pub(crate) mod wipe_demoted_primary;
