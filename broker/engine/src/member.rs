@@ -33,7 +33,6 @@ use crate::clients::Clients;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::external_or_internal::Caller;
 use crate::clients::dispatch::resume_throttled_connections::tick_quotas;
-use crate::cluster::Cluster;
 use crate::cluster::member_identity::{Identity, IdentityError, MemberUuid};
 use crate::cluster::membership::configured_compatibility::CompatibilityRecorder;
 use crate::cluster::membership::local_identity::AfterIdentity;
@@ -41,6 +40,8 @@ use crate::cluster::metadata::freshness_leases::LEASE;
 use crate::cluster::metadata::peer_leases;
 use crate::cluster::replicas::worker_sharding::Hosts;
 use crate::cluster::replicas::workers::WorkerPool;
+use crate::cluster::transient_overdraft::TransientOverdraft;
+use crate::cluster::{Cluster, disk_owner};
 use crate::cx::config::MemberConfig;
 use crate::cx::metrics::Metrics;
 use crate::cx::{Cx, TICK};
@@ -373,6 +374,7 @@ impl Member {
                 self.cluster.isolation.restart_wait();
             }
             self.next_tick = self.cx.now + TICK;
+            disk_owner::tick(self.clients.commands.bytes_under_way(), &mut self.cluster, self.cx.now);
             // Without a lease, what waits for quotas joins the held requests before any of those is refused.
             tick_quotas(&mut self.clients, self.leaders.transient_machine(), &mut self.cluster, &mut self.cx);
             if !self.cluster.lease_fresh(&self.cx) {
@@ -467,6 +469,8 @@ impl Member {
             );
             self.tick_alarm_causes();
             self.cluster.alarms.combine(&mut self.cluster.network, &mut self.cx);
+            disk_owner::follow_reports(&mut self.cluster);
+            TransientOverdraft::tick(&mut self.cluster, &self.cx);
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
             self.cx.tick_rates();

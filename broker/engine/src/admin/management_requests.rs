@@ -8,7 +8,6 @@ use holdfast_machines::ids::{BootId, SessionId};
 use holdfast_machines::meta::{
     Binding, CANARY_VHOST, Destination, MetaCommand, MetaMachine, PolicyKind, QueueOperation, QueueType, Vhost,
 };
-use holdfast_machines::queue::QueueCommand;
 use holdfast_machines::{Machine, MachineVersion, Publication};
 
 use crate::admin::access_reports::{access_of, access_report};
@@ -387,7 +386,8 @@ impl Member {
             )));
         }
         need_leader(meta, queue, &self.cluster.replicas, &self.cluster.leaders)?;
-        self.clients.ask(group, QueueCommand::Purge { queue }, Waiter::Admin(request), &mut self.cluster);
+        let command = self.cluster.full_disks().purge_of(queue, group);
+        self.clients.ask(group, command, Waiter::Admin(request), &mut self.cluster);
         Ok(())
     }
 

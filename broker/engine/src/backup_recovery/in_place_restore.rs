@@ -10,6 +10,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_admin_types::LostProgress;
+use holdfast_journal::SpaceUse;
+use holdfast_machines::DiskEffect;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::in_place_restore_types::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_machines::meta::{
@@ -24,6 +26,7 @@ use crate::amqp::routing_headers::OVERHEAD_BYTES;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
 use crate::cluster::disk_alarm_scope::Destination;
+use crate::cluster::disk_owner::{Disks, Room};
 use crate::cluster::pending_admin_requests::{check_quotas, link_command, need_metadata};
 use crate::cluster::queue_command_trait::Gateway;
 use crate::command_waiters::{RestoreContinuation, Waiter};
@@ -288,9 +291,11 @@ impl InPlaceRestore<'_> {
         Ok(None)
     }
 
-    /// A restore stops during an alarm, as every publisher does.
-    fn need_no_alarm(&self, queue: QueueId) -> Result<(), AdminError> {
-        if !self.cluster.alarms.cluster.memory && !self.cluster.full_disks().block(Destination::Queue(queue)) {
+    /// A restore stops during an alarm, as every publisher does, and if a disk has no room for this many bytes.
+    fn need_room(&self, group: RaftGroupId, queue: QueueId, bytes: u64) -> Result<(), AdminError> {
+        let has_alarm =
+            self.cluster.alarms.cluster.memory || self.cluster.full_disks().block(Destination::Queue(queue));
+        if !has_alarm && Disks(self.cluster).room_in(group, bytes, SpaceUse::Message) != Room::Lacking {
             return Ok(());
         }
         let hint = "GET /v1/health names the member; continue once the alarm has cleared";
@@ -319,7 +324,7 @@ impl InPlaceRestore<'_> {
             return later(&format!("another restore is still creating queue '{name}' in vhost '{vhost}'"));
         }
         if !messages.is_empty() {
-            self.need_no_alarm(queue)?;
+            self.need_room(group, queue, messages.iter().map(|(_, message)| DiskEffect::bytes_of(message)).sum())?;
         }
         for (record, message) in messages {
             let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
@@ -371,7 +376,7 @@ impl InPlaceRestore<'_> {
     ) -> StepResult {
         let Some((group, queue)) = target_of(target, self.cluster.metadata())? else { return Ok(Some(COMPLETE)) };
         if !messages.is_empty() {
-            self.need_no_alarm(queue)?;
+            self.need_room(group, queue, messages.iter().map(|it| DiskEffect::bytes_of(&it.message)).sum())?;
         }
         for (position, RestoredMessage { returns, message }) in (first..).zip(messages) {
             let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
@@ -399,7 +404,7 @@ impl InPlaceRestore<'_> {
         let Some((group, queue)) = target_of(target, Some(streams::metadata(self.cluster)?))? else {
             return Ok(Some(COMPLETE));
         };
-        self.need_no_alarm(queue)?;
+        self.need_room(group, queue, chunks.iter().map(|chunk| chunk.pack.contents.len() as u64).sum())?;
         for chunk in chunks {
             let size = chunk.pack.contents.len() + OVERHEAD_BYTES;
             self.gateway.notify_sized(

@@ -5,7 +5,7 @@
 //! As in RabbitMQ, a connection is blocked at its first publish after the alarm began. Clients can therefore still log
 //! in, acknowledge, purge and delete. If some virtual hosts have caused a memory alarm, only their connections are
 //! blocked ([`super::vhosts_causing_alarms`]). A disk alarm blocks only those that publish to that disk
-//! ([`super::disk_alarm_scope`]).
+//! ([`super::disk_alarm_scope`]). That first publish needs room like any other ([`super::disk_owner`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -219,7 +219,11 @@ impl Cluster {
             let low_before = self.alarms.space.is_some_and(|before| before.low);
             if space.low != low_before {
                 let text = match space.low {
-                    true => format!("the disk is nearly full: {} MiB are free", space.free_bytes >> 20),
+                    true => format!(
+                        "the disk is nearly full: {} MiB are free; consume, purge or delete queues, or add {} MiB",
+                        space.free_bytes >> 20,
+                        space.missing_bytes().div_ceil(1 << 20)
+                    ),
                     false => format!("the disk has enough space again: {} MiB are free", space.free_bytes >> 20),
                 };
                 cx.event(if space.low { Severity::Error } else { Severity::Info }, text);
@@ -227,6 +231,7 @@ impl Cluster {
             self.alarms.space = Some(space);
             self.alarms.collectable_bytes = maintenance.collectable_bytes;
             self.alarms.combine(&mut self.network, cx);
+            super::disk_owner::follow_reports(self);
         }
     }
 

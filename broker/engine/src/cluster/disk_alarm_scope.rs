@@ -2,10 +2,12 @@
 
 use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId};
 use holdfast_machines::meta::Placement;
-use holdfast_machines::planted_bug;
+use holdfast_machines::queue::QueueCommand;
+use holdfast_machines::{Machine, MachineVersion};
 
 use crate::api::alarm_types::Alarms;
 use crate::cluster::Cluster;
+use crate::cluster::disk_owner::members_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Destination {
@@ -29,15 +31,13 @@ impl Cluster {
 
 impl FullDisks<'_> {
     pub(crate) fn has_replica_on(self, group: RaftGroupId, member: MemberId) -> bool {
-        let info = self.cluster.metadata().and_then(|meta| meta.group(group));
-        planted_bug!(FullFollowerIgnored => let info = info.filter(|it| it.target.preferred_leader == member));
-        info.is_some_and(|info| info.replicas().any(|replica| replica.member == member))
+        members_of(group, self.cluster).any(|other| other == member)
     }
 
     fn reaches_disk_of(self, queue: QueueId, member: MemberId) -> bool {
         self.cluster.metadata().is_some_and(|meta| match meta.queue(queue).map(|info| &info.placement) {
             Some(Placement::Replicated { group }) => self.has_replica_on(*group, member),
-            // Its dead letters may go anywhere, and have no disk to wait on.
+            // Its dead letters may go anywhere, and would wait in memory.
             Some(Placement::Transient { .. }) => meta.dead_letter_target(queue).is_some(),
             None => false,
         })
@@ -51,6 +51,16 @@ impl FullDisks<'_> {
             Destination::Queue(queue) => self.reaches_disk_of(queue, member),
             Destination::Unknown => true,
         })
+    }
+
+    /// The command that purges a queue. On a full disk, its dead letters may wait for as long as the alarm lasts, and
+    /// take the space that the purge is to free.
+    pub(crate) fn purge_of(self, queue: QueueId, group: RaftGroupId) -> QueueCommand {
+        let is_known = self.cluster.metadata().is_some_and(|it| it.version() >= MachineVersion::PURGED_DEAD_LETTERS);
+        match is_known && self.cluster.alarms.full_disks().any(|member| self.has_replica_on(group, member)) {
+            true => QueueCommand::PurgeWithDeadLetters { queue },
+            false => QueueCommand::Purge { queue },
+        }
     }
 
     /// The members with a full disk on which a message for this queue may be stored.

@@ -18,6 +18,7 @@
 //! | `volume_usage` | the members' free space, and the sizes of their replicas |
 //! | `alarms`, `vhosts_causing_alarms` | memory and disk alarms of this and other members |
 //! | `disk_alarm_scope` | which messages wait for a disk alarm |
+//! | `disk_owner`, `transient_overdraft` | how much may still be sent to each disk; to full transient queues |
 //! | `backup_effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
 //! | `stop_serving_on_takeover` | whether clients are served: not once the archive is handed over or claimed |
 //! | `isolation` | whether this member is cut off from peers that have continued without it |
@@ -29,6 +30,7 @@ pub(crate) mod alarms;
 pub(crate) mod backup_effect_barrier;
 pub(crate) mod command_sequence;
 pub(crate) mod disk_alarm_scope;
+pub(crate) mod disk_owner;
 pub(crate) mod isolation;
 pub(crate) mod membership;
 pub(crate) mod metadata;
@@ -39,16 +41,18 @@ pub(crate) mod replicas;
 mod slow_members;
 pub(crate) mod stop_serving_on_takeover;
 pub(crate) mod time;
+pub(crate) mod transient_overdraft;
 mod vhosts_causing_alarms;
 pub(crate) mod volume_usage;
 
 use holdfast_journal::AnyReader;
 use holdfast_machines::ids::{BootId, MemberId};
-use holdfast_machines::meta::{MetaCommand, MetaMachine};
+use holdfast_machines::meta::{MetaCommand, MetaMachine, MetaReply};
 use holdfast_machines::time::Instant;
 
 use crate::cluster::alarms::AlarmState;
 use crate::cluster::backup_effect_barrier::EffectBarrier;
+use crate::cluster::disk_owner::{DiskOwner, Disks};
 use crate::cluster::isolation::Isolation;
 use crate::cluster::member_identity::Identity;
 use crate::cluster::membership::admit_and_declare_dead::Admissions;
@@ -63,6 +67,7 @@ use crate::cluster::metadata::repeated_declarations::ReadBudget;
 use crate::cluster::metadata::requests::MetadataRequests;
 use crate::cluster::network::Network;
 use crate::cluster::network::cloned_member_fencing::DuplicateProcesses;
+use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::pending_admin_requests::AdminRequests;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
@@ -70,6 +75,7 @@ use crate::cluster::replicas::quarantine_diverged::DivergedReplicas;
 use crate::cluster::slow_members::SlowMemberDetector;
 use crate::cluster::stop_serving_on_takeover::ServingState;
 use crate::cluster::time::ClockMonitor;
+use crate::cluster::transient_overdraft::TransientOverdraft;
 use crate::cluster::volume_usage::Volumes;
 use crate::command_waiters::Waiter;
 use crate::cx::Cx;
@@ -95,6 +101,8 @@ pub(crate) struct Cluster {
     pub(crate) slowness: SlowMemberDetector,
     pub(crate) volumes: Volumes,
     pub(crate) alarms: AlarmState,
+    pub(crate) disk_owner: DiskOwner,
+    pub(crate) transient_overdraft: TransientOverdraft,
     pub(crate) effect_barrier: EffectBarrier,
     pub(crate) service: ServingState,
     pub(crate) isolation: Isolation,
@@ -125,6 +133,8 @@ impl Cluster {
             slowness: SlowMemberDetector::default(),
             volumes: Volumes::default(),
             alarms: AlarmState::default(),
+            disk_owner: DiskOwner::default(),
+            transient_overdraft: TransientOverdraft::default(),
             effect_barrier: EffectBarrier::default(),
             service: ServingState::default(),
             isolation: Isolation::default(),
@@ -151,8 +161,11 @@ impl Cluster {
         MemberView { me: self.me(), metadata: self.metadata(), peers: &self.network.peers }
     }
 
-    /// See [`MetadataRequests::ask`].
+    /// See [`MetadataRequests::ask`]. A new broker object is refused if the disks have no room for it.
     pub(crate) fn ask_metadata(&mut self, command: MetaCommand, waiter: Waiter) {
+        if let Some(refusal) = Disks(self).refusal_of(&command) {
+            return self.network.send_to_self(ToSelf::Response(waiter, MetaReply::Refused { refusal }));
+        }
         self.metadata_requests.ask(command, waiter, &mut self.network);
     }
 

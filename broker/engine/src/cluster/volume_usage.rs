@@ -28,8 +28,6 @@ const PEAK_KEPT_FOR: Duration = Duration::from_secs(2 * 24 * 3600);
 /// A journal also holds the logs of empty queues, and an archive's backlog. So at most this many times a replica's
 /// messages count as its overhead.
 const MAX_OVERHEAD_TIMES: u64 = 3;
-/// A volume's spare space is divided into at most this many shares, however large the cluster is.
-const MAX_SHARES: usize = 8;
 
 /// The reports of one member together.
 #[derive(Default)]
@@ -145,6 +143,11 @@ impl Volumes {
         self.members.get(&member)?.volume
     }
 
+    /// The size of the messages in a member's replica, by its last report.
+    pub(crate) fn replica_bytes(&self, member: MemberId, group: RaftGroupId) -> u64 {
+        self.members.get(&member).and_then(|known| known.sizes.get(&group)).copied().unwrap_or(0)
+    }
+
     pub(crate) fn has_report_of(&self, member: MemberId) -> bool {
         self.members.contains_key(&member)
     }
@@ -158,12 +161,6 @@ impl Cluster {
     pub(crate) fn reports_volumes(&self) -> bool {
         self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::PLACEMENT_BY_BYTES)
     }
-}
-
-/// How much of a volume's spare space this member may take in a second. Each member gets a share, and one more share
-/// stays free, since the reports are about a second old.
-pub(crate) fn share_of_spare(spare_bytes: u64, cluster: &Cluster) -> u64 {
-    spare_bytes / (cluster.member_view().live_members().len() + 1).min(MAX_SHARES) as u64
 }
 
 /// The size of the messages in this member's replica of a group.

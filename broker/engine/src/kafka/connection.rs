@@ -44,6 +44,7 @@ use super::topic_requests::PendingTopicRequest;
 use super::transaction_verification::PendingVerification;
 use crate::clients::Clients;
 use crate::clients::connections::non_amqp_connections::{RawConnectionEvent, enter_turn, leave_turn};
+use crate::cluster::disk_owner::Disks;
 use crate::io::kafka_background_jobs::{ClientJob, Job, KafkaJob, Work};
 use crate::io::listener_settings::ListenerClient;
 use crate::io::{ConnId, Output, Severity};
@@ -399,6 +400,7 @@ impl Connection {
         let may_follow = |last: &Slot| {
             last.state.is_produce()
                 && !context.clients.connections.flow.is_over_budget()
+                && !Disks(context.cluster).is_any_share_used()
                 && !context.clients.publishers.quotas.has_ticket(context.conn)
                 && self.slots.len() < MAX_REQUESTS
                 && self.slots.iter().filter(|slot| matches!(slot.state, State::Checking(_))).count() < MAX_CHECKS

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Operation, Permitted};
+use holdfast_journal::SpaceUse;
 use holdfast_kafka::messages::{
     DeleteRecordsRequest, DeleteRecordsResponse, OfTopic, ProduceResponse, Produced, Trimmed, map_partitions,
 };
@@ -25,6 +26,7 @@ use super::request_context::RequestContext;
 use super::transaction_verification::transaction_of;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
 use crate::cluster::disk_alarm_scope::{Destination, alarm_for};
+use crate::cluster::disk_owner::{Disks, Room};
 use crate::peer_protocol::stream_reads::StreamId;
 use crate::stats::ClientProtocol;
 
@@ -113,6 +115,9 @@ pub(super) fn produce(
     }
     if let Some(alarm) = alarm_for(&context.user.vhost, Destination::Queue(stream.queue), context.cluster) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(format!("the cluster has an alarm: {alarm}")));
+    }
+    if Disks(context.cluster).room_in(stream.group, bytes as u64, SpaceUse::Message) == Room::Lacking {
+        return Err(Code::NOT_ENOUGH_REPLICAS.because("a disk of the partition has too little free space"));
     }
     if let Some(why) = context.clients.publishers.quotas.rejection(&context.user.vhost, context.cx) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(why));

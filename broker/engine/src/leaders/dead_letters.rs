@@ -134,8 +134,6 @@ pub(crate) struct DeadLetters {
     soon: BTreeSet<RaftGroupId>,
     pub(crate) capacity_waiters: capacity_waiters::CapacityWaiters,
     bytes: usize,
-    /// The bytes sent to queues on full disks in the current interval of [`LOOK_EVERY`].
-    bytes_to_full_disks: u64,
     handed: transient_queues::HandedOver,
     closing: Vec<exclusive_queue_flush::ClosingSession>,
     next_look: Instant,
@@ -464,7 +462,6 @@ impl Leaders {
         if cx.now >= letters.next_look {
             letters.capacity_waiters.forget_old(cx.now);
             letters.next_look = cx.now + LOOK_EVERY;
-            letters.bytes_to_full_disks = 0;
             letters.due.extend(letters.groups.keys());
         }
     }

@@ -12,10 +12,10 @@ use holdfast_machines::time::Instant;
 use holdfast_machines::{AnyEffect, AnyMachine, impossible, invariant};
 use holdfast_replica::ProposeError;
 
-use crate::cluster::Cluster;
 use crate::cluster::command_sequence::MAX_BATCH_BYTES;
 use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
 use crate::cluster::replicas::payload_cache::MessageGroupPayloads;
+use crate::cluster::{Cluster, disk_owner};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::io::Severity;
@@ -165,7 +165,11 @@ impl Leaders {
         if cluster.local.transient_group() == group {
             return self.transient_batch(&batch);
         }
-        if self.leaderships.led.get(&group).is_some_and(|leading| leading.adopted) && !self.takes_no_more(group) {
+        let content_bytes = || batch.commands.iter().map(|command| command.disk_effect().bytes()).sum();
+        if self.leaderships.led.get(&group).is_some_and(|leading| leading.adopted)
+            && !self.takes_no_more(group)
+            && disk_owner::accept_entry(group, content_bytes, cluster)
+        {
             self.propose_paced_changes(group, cluster, cx);
             self.collect(group, batch, cluster, cx);
         }
@@ -207,6 +211,10 @@ impl Leaders {
         }
         self.reconcile_if_behind(group, cluster, cx);
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
+            invariant!(
+                commands.iter().all(|it| it.disk_effect().bytes() == 0),
+                "content is proposed apart, and charged"
+            );
             commands.iter().for_each(|command| leading.pending_settings.record(command));
             self.collect(group, Batch { origin: None, commands }, cluster, cx);
         }
@@ -235,6 +243,7 @@ impl Leaders {
         self.reconcile_if_behind(group, cluster, cx);
         self.propose_entry(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
+        commands.iter().for_each(|command| disk_owner::charge(group, command.disk_effect(), cluster));
         leading.entry().push(Batch { origin: None, commands });
         self.propose_entry(group, cluster, cx);
     }
@@ -503,7 +512,15 @@ impl Leaders {
     fn push_encoded(&mut self, group: RaftGroupId, from: MemberId, batch: &Bytes, cluster: &mut Cluster, cx: &mut Cx) {
         invariant!(cluster.leaders.leads(group), "only a group's leader collects commands");
         self.propose_paced_changes(group, cluster, cx);
-        if self.takes_no_more(group) {
+        let content_bytes = || {
+            let mut bytes = 0;
+            // A malformed batch is reported below.
+            let _ = CheckedBatch::of(batch, |command: &QueueCommand| bytes += command.disk_effect().bytes());
+            bytes
+        };
+        if self.takes_no_more(group)
+            || group != RaftGroupId::META && !disk_owner::accept_entry(group, content_bytes, cluster)
+        {
             return;
         }
         let Some(leading) = self.leaderships.led.get_mut(&group).filter(|leading| leading.adopted) else {

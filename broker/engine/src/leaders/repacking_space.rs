@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_journal::SpaceUse;
 use holdfast_machines::ids::{MemberId, RaftGroupId};
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
-use crate::cluster::volume_usage::share_of_spare;
+use crate::cluster::disk_owner::{Disks, members_of};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A shortage lasts this much longer than its alarm. An alarm ends with too little space for ordinary repacking, so the
@@ -44,11 +45,6 @@ pub(super) struct RepackingSpace {
     shortages: BTreeMap<MemberId, Instant>,
 }
 
-fn members_of(group: RaftGroupId, cluster: &Cluster) -> impl Iterator<Item = MemberId> {
-    let info = cluster.metadata().and_then(|meta| meta.group(group));
-    info.into_iter().flat_map(|info| info.replicas()).map(|replica| replica.member)
-}
-
 impl RepackingSpace {
     pub(super) fn tick(&mut self, cluster: &Cluster, now: Instant) {
         if now >= self.interval_end {
@@ -70,17 +66,17 @@ impl RepackingSpace {
 
     /// What may be proposed in one [`INTERVAL`], by the group's fullest replica. Nothing if a live one has not reported.
     ///
-    /// Repacking must not raise the disk alarm, which also ends backups. In a shortage, it may use half of the limit on
-    /// all replicas. Otherwise one that is just short of its own alarm would keep that of another for ever.
+    /// Repacking must not raise the disk alarm, which also ends backups. In a shortage, it is urgent on all replicas.
+    /// Otherwise one that is just short of its own alarm would keep that of another for ever.
     pub(super) fn allowed_bytes(&self, group: RaftGroupId, cluster: &Cluster) -> u64 {
-        let (live, volumes) = (cluster.member_view().live_members(), cluster.volumes.by_member());
+        let live = cluster.member_view().live_members();
         let has_shortage = self.urgency(group, cluster) == Urgency::Shortage;
-        let spare = members_of(group, cluster).map(|member| match volumes.get(&member) {
-            Some(volume) if has_shortage => volume.free_bytes.saturating_sub(volume.limit_bytes / 2),
-            Some(volume) => volume.free_bytes.saturating_sub(volume.limit_bytes / 2 * 3),
+        let by = if has_shortage { SpaceUse::UrgentRepacking } else { SpaceUse::Repacking };
+        let spare = members_of(group, cluster).map(|member| match cluster.disk_owner.space_of(member) {
+            Some(space) => space.spare_bytes(by),
             None if live.contains(&member) && !cluster.volumes.has_report_of(member) => 0,
             None => u64::MAX,
         });
-        share_of_spare(spare.min().unwrap_or(0), cluster)
+        Disks(cluster).share_of(spare.min().unwrap_or(0))
     }
 }

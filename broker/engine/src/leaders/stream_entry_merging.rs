@@ -5,11 +5,13 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use holdfast_journal::SpaceUse;
 use holdfast_machines::ids::{MessageRef, QueueId, RaftGroupId};
 use holdfast_machines::queue::{Pack, Packer, QueueCommand};
 use holdfast_machines::time::{Duration, Instant, Stamp};
 
 use crate::cluster::Cluster;
+use crate::cluster::disk_owner::{Disks, Room};
 use crate::cx::Cx;
 use crate::io::Severity;
 use crate::leaders::Leaders;
@@ -184,6 +186,9 @@ impl Leaders {
         if cluster.is_frozen(cx) || stream.next_to_pack(*first) != Some(*first) {
             self.packing.tried.insert(group, *first);
             return self.packing.end_job(group);
+        }
+        if Disks(cluster).room_in(group, pack.contents.len() as u64, SpaceUse::UrgentRepacking) == Room::Lacking {
+            return;
         }
         cluster.network.compressor.packs.proposing(group, &pack.contents, &builders.built, cx.now);
         let command = QueueCommand::Pack { queue: *queue, pack: std::mem::take(pack) };

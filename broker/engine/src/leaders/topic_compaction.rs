@@ -4,13 +4,15 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_journal::SpaceUse;
 use holdfast_kafka::cleaner::{Pass, Proposal, Step, must_close};
 use holdfast_kafka::topics::topic_of;
-use holdfast_machines::ids::QueueId;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::queue::{ClosedChunk, Payload, QueueCommand, Stream};
 use holdfast_machines::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::cluster::disk_owner::{Disks, Room};
 use crate::cx::Cx;
 use crate::io::kafka_background_jobs::{Content, Job, KafkaJob};
 use crate::io::{Output, Severity};
@@ -33,6 +35,8 @@ struct CleanerJob {
     term: u64,
     /// `None` while the other thread has it.
     pass: Option<Box<Pass>>,
+    /// A command that waits for disk space.
+    held: Option<Proposal>,
     /// The result of the last command, and how long it is awaited.
     awaited: Option<ClosedChunk>,
     until: Instant,
@@ -115,6 +119,7 @@ fn begin(of: StreamId, leaders: &mut Leaders, cluster: &mut Cluster, cx: &mut Cx
         of,
         term: cluster.leaders.own_term(of.group)?,
         pass: Some(pass?.into()),
+        held: None,
         awaited: None,
         until: cx.now,
         reads: (0, 0),
@@ -128,7 +133,11 @@ fn step(mut work: CleanerJob, leaders: &mut Leaders, cluster: &mut Cluster, cx: 
     if work.awaited.is_some_and(|result| !Proposal::is_applied(result, stream)) {
         return (cx.now < work.until).then_some(work);
     }
-    match work.pass.as_mut()?.step(stream) {
+    let step = match work.held.take() {
+        Some(proposal) => Step::Propose(proposal),
+        None => work.pass.as_mut()?.step(stream),
+    };
+    match step {
         Step::Read(chunk) => {
             work.reads = (chunk.first, if work.reads.0 == chunk.first { work.reads.1 + 1 } else { 1 });
             let host = cluster.replicas.hosts().filter(|_| work.reads.1 < MAX_READS)?;
@@ -141,6 +150,9 @@ fn step(mut work: CleanerJob, leaders: &mut Leaders, cluster: &mut Cluster, cx: 
                 .push_back(Output::Kafka(KafkaJob(Job::Clean { pass: work.pass.take()?, chunk, payloads }.into())));
             Some(CleanerJob { awaited: None, ..work })
         }
+        Step::Propose(proposal) if !has_room(group, &proposal.command, cluster) => {
+            Some(CleanerJob { held: Some(proposal), awaited: None, ..work })
+        }
         Step::Propose(Proposal { command, result }) => {
             leaders.propose_alone(group, command, cluster, cx);
             Some(CleanerJob { awaited: Some(result), until: cx.now + APPLIED_WITHIN, ..work })
@@ -151,4 +163,10 @@ fn step(mut work: CleanerJob, leaders: &mut Leaders, cluster: &mut Cluster, cx: 
             None
         }
     }
+}
+
+/// Compaction takes space before it frees any, but may be what ends an alarm.
+fn has_room(group: RaftGroupId, command: &QueueCommand, cluster: &Cluster) -> bool {
+    let room = |by| Disks(cluster).room_in(group, command.disk_effect().bytes(), by);
+    room(SpaceUse::UrgentRepacking) != Room::Lacking || room(SpaceUse::SlowMove) == Room::Now
 }

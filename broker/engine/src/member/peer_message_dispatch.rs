@@ -101,6 +101,7 @@ impl Member {
             }
             PeerMessage::Heartbeat(heartbeat) => self.cluster.heartbeat(from, &heartbeat, &mut self.cx),
             PeerMessage::HealthSample(report) => self.cluster.slowness.heard(from, *report, &self.cx),
+            PeerMessage::Space(report) => self.cluster.disk_owner.heard(from, *report),
             PeerMessage::Volume(report) => self.cluster.volumes.heard(from, &report, self.cx.now),
             PeerMessage::AskClock(question) => {
                 self.cluster.time.handle_clock_query(from, question, &mut self.cluster.network, &mut self.cx)

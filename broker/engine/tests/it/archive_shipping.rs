@@ -238,8 +238,14 @@ fn a_base_of_many_idle_queues_wakes_none_and_takes_few_objects() {
 
 fn report_space(cluster: &mut Cluster, free_mib: u64, collectable_bytes: u64) {
     let (free_bytes, limit_bytes) = (free_mib << 20, 4 << 20);
-    let space =
-        Space { total_bytes: 1 << 30, free_bytes, limit_bytes, reserve_bytes: 2 << 20, low: free_bytes < limit_bytes };
+    let space = Space {
+        total_bytes: 1 << 30,
+        free_bytes,
+        limit_bytes,
+        reserve_bytes: 2 << 20,
+        low: free_bytes < limit_bytes,
+        ..Space::default()
+    };
     let report = MaintenanceReport { space: Some(space), collectable_bytes, ..MaintenanceReport::default() };
     (0..3).for_each(|at| cluster.input(at, Input::Maintenance(report.clone())));
 }

@@ -27,6 +27,7 @@ mod declares;
 mod delays_and_ack_timeouts;
 mod direct_replies;
 mod disk_corruption;
+mod disk_owner;
 mod failover;
 mod fan_out;
 mod federation;

@@ -51,7 +51,8 @@ pub fn expect_repacked(cluster: &mut Cluster, survivors: usize) {
 }
 
 fn report_space(cluster: &mut Cluster, at: usize, free_mib: u64, low: bool) {
-    let space = Space { total_bytes: 1 << 30, free_bytes: free_mib << 20, limit_bytes: 4 << 20, reserve_bytes: 0, low };
+    let space =
+        Space { total_bytes: 1 << 30, free_bytes: free_mib << 20, limit_bytes: 4 << 20, low, ..Space::default() };
     cluster.input(at, Input::Maintenance(MaintenanceReport { space: Some(space), ..MaintenanceReport::default() }));
 }
 

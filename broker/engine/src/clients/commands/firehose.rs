@@ -7,6 +7,7 @@
 //! down the traced clients.
 
 use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
+use holdfast_journal::SpaceUse;
 use holdfast_machines::Publication;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::QueueId;
@@ -21,6 +22,7 @@ use crate::clients::publishers::COPIED_BYTES;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
 use crate::cluster::disk_alarm_scope::Destination;
+use crate::cluster::disk_owner::{Disks, Room};
 use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -140,7 +142,8 @@ impl Commands {
         let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
         let max = IN_FLIGHT_BYTES.min(cx.config.budgets.unconfirmed_bytes / 4);
         let is_full = is_full_transient(group, cluster) || cluster.full_disks().block(Destination::Queue(queue));
-        if self.traces_bytes + size > max || is_full {
+        let has_room = Disks(cluster).room_in(group, size as u64, SpaceUse::FirstMessage) == Room::Now;
+        if self.traces_bytes + size > max || is_full || !has_room {
             return;
         }
         self.traces_bytes += size;

@@ -33,10 +33,10 @@ use holdfast_machines::time::Instant;
 
 use crate::clients::commands::fan_out_pacing::FanOutPacing;
 use crate::clients::commands::sequences_by_raft_group::Sequences;
-use crate::cluster::Cluster;
 use crate::cluster::command_sequence::{Attachment, GatewaySequence};
 use crate::cluster::network::loopback::ToSelf;
 use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::{Cluster, disk_owner};
 use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
 use crate::peer_protocol::raft_group_ids::FIRST_LATER_TERM;
@@ -61,7 +61,7 @@ pub(crate) struct Commands {
 
 impl Commands {
     pub(crate) fn ask(&mut self, group: RaftGroupId, command: QueueCommand, waiter: Waiter, cluster: &mut Cluster) {
-        self.sequence(group, cluster).push(command, 128, Some(waiter));
+        self.sequence_for(&command, group, cluster).push(command, 128, Some(waiter));
     }
 
     pub(crate) fn track(
@@ -73,7 +73,7 @@ impl Commands {
         copies: u8,
         cluster: &mut Cluster,
     ) {
-        let sequence = self.sequence(group, cluster);
+        let sequence = self.sequence_for(&command, group, cluster);
         sequence.push_tracked(command, size, tracked, copies);
         if tracked.is_paced() {
             sequence.pace_last();
@@ -89,12 +89,27 @@ impl Commands {
         copies: u8,
         cluster: &mut Cluster,
     ) {
-        let sequence = self.sequence(group, cluster);
+        let sequence = self.sequence_for(&command, group, cluster);
         let seq = sequence.push_tracked(command, size, tracked, copies);
         sequence.expect_response(seq, waiter);
         if tracked.is_paced() {
             sequence.pace_last();
         }
+    }
+
+    /// Charges a command to where it will be stored, and returns the sequence that is to get it.
+    pub(super) fn sequence_for(
+        &mut self,
+        command: &QueueCommand,
+        group: RaftGroupId,
+        cluster: &mut Cluster,
+    ) -> &mut QueueSequence {
+        let effect = command.disk_effect();
+        if cluster.transient_overdraft.is_in_use() && cluster.replicas.transient_owner(group).is_some() {
+            cluster.transient_overdraft.charge(effect.bytes());
+        }
+        disk_owner::charge(group, effect, cluster);
+        self.sequence(group, cluster)
     }
 
     pub(super) fn sequence(&mut self, group: RaftGroupId, cluster: &mut Cluster) -> &mut QueueSequence {
@@ -123,7 +138,7 @@ impl Commands {
 
     /// Sends a command whose answer nobody needs.
     pub(crate) fn notify(&mut self, group: RaftGroupId, command: QueueCommand, cluster: &mut Cluster) {
-        self.sequence(group, cluster).push(command, 64, None);
+        self.sequence_for(&command, group, cluster).push(command, 64, None);
     }
 
     /// Tells a group that a channel or session has ended. Does nothing without a sequence to the group, because the
@@ -217,6 +232,11 @@ impl Commands {
     /// The bytes of commands that groups have not accepted yet.
     pub(crate) fn retained_bytes(&self) -> usize {
         self.sequences.busy().map(|(_, sequence)| sequence.retained_bytes()).sum()
+    }
+
+    /// The same for each group.
+    pub(crate) fn bytes_under_way(&self) -> impl Iterator<Item = (RaftGroupId, u64)> {
+        self.sequences.busy().map(|(group, sequence)| (group, sequence.retained_bytes() as u64))
     }
 
     /// Called when a group has a new incarnation, and an earlier one has accepted commands of this gateway. Sends the

@@ -126,7 +126,7 @@ pub(crate) fn is_full_transient(group: RaftGroupId, cluster: &Cluster) -> bool {
 }
 
 /// Tells whether the publishers of this virtual host must wait for such queues.
-fn is_full_for(vhost: &str, group: RaftGroupId, cluster: &Cluster) -> bool {
+pub(in crate::clients) fn is_full_for(vhost: &str, group: RaftGroupId, cluster: &Cluster) -> bool {
     is_full_transient(group, cluster)
         && cluster.replicas.transient_owner(group).is_some_and(|host| cluster.alarms.has_filled_transient(vhost, host))
 }
@@ -219,7 +219,8 @@ impl Connections {
 
     /// Connections that wait because of an alarm or of full transient queues.
     pub(crate) fn blocked_connections(&self) -> usize {
-        self.connected.values().filter(|client| client.blocked.is_some() || client.waits_for.is_some()).count()
+        let is_blocked = |it: &&Client| it.blocked.is_some() || it.waits_for.is_some() || it.wait_queue.lacks_room();
+        self.connected.values().filter(is_blocked).count()
     }
 
     /// Stops or resumes reading from the client's socket. The client is told if an alarm or full queues are the reason.

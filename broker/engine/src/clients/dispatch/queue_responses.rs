@@ -234,7 +234,7 @@ impl Clients {
 
 impl Gateway for Clients {
     fn notify_sized(&mut self, group: RaftGroupId, command: QueueCommand, size: usize, cluster: &mut Cluster) {
-        self.commands.sequence(group, cluster).push(command, size, None);
+        self.commands.sequence_for(&command, group, cluster).push(command, size, None);
     }
 
     fn ask(&mut self, group: RaftGroupId, command: QueueCommand, waiter: Waiter, cluster: &mut Cluster) {

@@ -10,6 +10,7 @@ use crate::clients::connections::session_state::{Channel, Client, DelayedStep};
 use crate::clients::consumers::link_credit;
 use crate::clients::dispatch::resume_turns::{resume_turns, take_last_turn};
 use crate::clients::quotas::admission::QuotaAdmission;
+use crate::clients::quotas::room_for_messages::surely_has_room;
 use crate::clients::{Clients, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -123,7 +124,7 @@ impl Clients {
 
     pub(crate) fn serve(&mut self, conn: ConnId, request: Request, cluster: &mut Cluster, cx: &mut Cx) {
         let Self { publishers, connections, .. } = self;
-        if !publishers.quotas.is_in_use() {
+        if !publishers.quotas.is_in_use() && surely_has_room(&request, cluster) {
             self.serve_admitted(conn, request, cluster, cx);
         } else if let Some(request) = (QuotaAdmission { conn, publishers, connections, cluster, cx }).arrive(request) {
             self.serve_admitted(conn, request, cluster, cx);

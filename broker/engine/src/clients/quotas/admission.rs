@@ -10,7 +10,8 @@ use holdfast_session::{Call, Request};
 
 use super::consumer_storage_overdraft::{StorageDemand, WorkerPublish};
 use super::flush_publishes_on_shutdown::MAX_FLUSHED_BYTES;
-use super::throttled_publish_queue::{bytes_of, message_bytes};
+use super::room_for_messages::Shortage;
+use super::throttled_publish_queue::{KnownShortage, bytes_of, message_bytes};
 use super::{SlotOutcome, Verdict};
 use crate::clients::connections::session_state::Client;
 use crate::clients::{Connections, Publishers};
@@ -32,6 +33,13 @@ enum Decision {
     Wait,
     Block,
     Reject,
+    Hold(Shortage),
+}
+
+impl Decision {
+    fn shortage(&self) -> Option<Shortage> {
+        if let Self::Hold(shortage) = self { Some(*shortage) } else { None }
+    }
 }
 
 /// One connection before the quotas.
@@ -57,7 +65,7 @@ impl QuotaAdmission<'_> {
         match if client.wait_queue.holds_back(&request) { Decision::Wait } else { self.decide(&request, client) } {
             Decision::Pass(budget) => return self.pass(request, budget),
             Decision::Reject => self.reject(request),
-            Decision::Wait | Decision::Block => self.enqueue(request),
+            Decision::Wait | Decision::Block | Decision::Hold(_) => self.enqueue(request),
         }
         None
     }
@@ -67,6 +75,10 @@ impl QuotaAdmission<'_> {
         let client =
             self.connections.connected.get(&self.conn).filter(|it| !it.has_ended()).ok_or(SlotOutcome::Last)?;
         let first = client.wait_queue.first().ok_or(SlotOutcome::Last)?;
+        let revision = self.cluster.disk_owner.revision();
+        if client.wait_queue.shortage.is_some_and(|known| known.revision == revision) {
+            return Err(SlotOutcome::Missed);
+        }
         let decision = if client.has_too_many_copies() { Decision::Wait } else { self.decide(first, client) };
         let Client { wait_queue, endpoint, .. } =
             self.connections.connected.get_mut(&self.conn).ok_or(SlotOutcome::Last)?;
@@ -75,11 +87,20 @@ impl QuotaAdmission<'_> {
             self.publishers.quotas.storage.warn(&endpoint.vhost, self.cx);
             self.connections.touched.insert(self.conn);
         }
+        let (reason_before, shortage) = (wait_queue.why_blocked(), decision.shortage());
+        wait_queue.shortage = shortage.map(|shortage| KnownShortage { shortage, revision });
+        if reason_before != wait_queue.why_blocked() {
+            self.connections.touched.insert(self.conn);
+        }
         if self.publishers.quotas.flushing.is_on() {
             wait_queue.flushed_at = Some(self.cx.now);
         }
         match decision {
-            Decision::Wait => Err(SlotOutcome::Missed),
+            Decision::Hold(Shortage::TransientQueues(group)) => {
+                self.connections.published_to_transient(self.conn, group, self.cluster);
+                Err(SlotOutcome::Missed)
+            }
+            Decision::Wait | Decision::Hold(_) => Err(SlotOutcome::Missed),
             Decision::Block => {
                 wait_queue.blocked_since.get_or_insert(self.cx.now);
                 Err(SlotOutcome::Missed)
@@ -98,6 +119,13 @@ impl QuotaAdmission<'_> {
         if message_bytes(request) == 0 {
             return Decision::Pass(Budget::Quota);
         }
+        match self.decide_by_quotas(request, client) {
+            Decision::Pass(budget) => self.shortage(request, client).map_or(Decision::Pass(budget), Decision::Hold),
+            decision => decision,
+        }
+    }
+
+    fn decide_by_quotas(&self, request: &Request, client: &Client) -> Decision {
         let (verdict, budget) = self.verdict(request, client);
         let may_flush = self.publishers.quotas.flushing.is_on() && client.wait_queue.flushed_bytes < MAX_FLUSHED_BYTES;
         match (verdict, request) {
@@ -139,13 +167,7 @@ impl QuotaAdmission<'_> {
     /// `None` if the request needs no free space.
     fn demand(&self, request: &Request, client: &Client) -> Option<StorageDemand> {
         let (body_bytes, queues) = match request {
-            Request::Publish(publish) => {
-                let mut targets = Vec::new();
-                let gate = self.connections.gate(self.conn, self.cluster, self.cx).ok()?.unrecorded();
-                // A publish that fails here does so again when it is carried out.
-                let _ = self.publishers.route(gate, publish, None, &mut targets, self.connections, self.cluster);
-                (publish.body.len(), targets.len())
-            }
+            Request::Publish(publish) => (publish.body.len(), self.targets_of(publish).len()),
             Request::Call { call: Call::Mqtt(call), .. } => {
                 let MqttCall::Retain(batch) = &**call else { return None };
                 (batch.first().filter(|it| !is_deletion(it))?.message.body.len(), 1)

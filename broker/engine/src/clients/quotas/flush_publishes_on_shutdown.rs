@@ -56,6 +56,7 @@ impl Client {
     pub(in crate::clients) fn has_quota_backlog(&self, now: Instant) -> bool {
         let is_busy = |at| now.since(at) < IDLE_AFTER || self.unfinished > 0 || !self.held.is_empty();
         !self.endpoint.caller.is_link()
+            && !self.wait_queue.lacks_room()
             && (!self.wait_queue.is_empty() || self.wait_queue.flushed_at.is_some_and(is_busy))
     }
 

@@ -8,6 +8,7 @@
 //! | `publish_rate_limits`, `token_bucket` | the two rates; how members share one |
 //! | `storage`, `consumer_storage_overdraft` | stored bytes; how far workers may exceed them |
 //! | `admission`, `throttled_publish_queue` | what happens to a session's request; the requests that wait |
+//! | `room_for_messages` | requests wait likewise for disk space, and for full transient queues |
 //! | `rejection` | how a client is told of a full virtual host |
 //! | `flush_publishes_on_shutdown` | what waits when all clients must leave |
 //! | `non_amqp_throttling` | waiting for connections without a session |
@@ -18,6 +19,7 @@ mod flush_publishes_on_shutdown;
 mod non_amqp_throttling;
 mod publish_rate_limits;
 mod rejection;
+pub(super) mod room_for_messages;
 mod storage;
 pub(super) mod throttled_publish_queue;
 mod token_bucket;

@@ -1,4 +1,4 @@
-//! Queues a client's publishes while a quota delays them, together with the later requests that must not overtake them.
+//! Queues a client's publishes while a quota or a lack of space delays them, together with the later requests that must not overtake them.
 //!
 //! The socket is read until the wait queue is full, so that heartbeats and the other channels go on.
 //!
@@ -12,6 +12,7 @@ use holdfast_machines::time::{Duration, Instant};
 use holdfast_session::mqtt_engine_calls::MqttCall;
 use holdfast_session::{Call, ChannelId, Outcome, Publish, Request, Settle};
 
+use super::room_for_messages::Shortage;
 use crate::clients::connections::session_state::Client;
 use crate::cx::Cx;
 use crate::io::Severity;
@@ -22,6 +23,13 @@ const MAX_BYTES_OF_CONSUMER: usize = 1 << 20;
 /// For this long, blocked publishes may hold up acknowledgements. Only these may be able to free any space.
 const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KnownShortage {
+    pub(super) shortage: Shortage,
+    /// It lasts at least as long as this [`crate::cluster::disk_owner::DiskOwner::revision`].
+    pub(super) revision: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct QuotaWaitQueue {
     requests: VecDeque<Request>,
@@ -31,6 +39,8 @@ pub(crate) struct QuotaWaitQueue {
     pub(in crate::clients) is_enqueued: bool,
     /// Whether the first request waits until its virtual host is no longer full.
     pub(super) is_blocked: bool,
+    /// Why the first request has no room.
+    pub(super) shortage: Option<KnownShortage>,
     /// What is left of the transactions that were open when the virtual host became full.
     pub(super) spared_bytes: usize,
     /// Since when the client is blocked without any of its messages passing.
@@ -78,7 +88,12 @@ impl QuotaWaitQueue {
     }
 
     pub(in crate::clients) fn is_throttled(&self) -> bool {
-        self.was_used && !self.is_blocked
+        self.was_used && !self.is_blocked && !self.lacks_room()
+    }
+
+    /// Whether the first request waits until space is freed.
+    pub(in crate::clients) fn lacks_room(&self) -> bool {
+        self.shortage.is_some_and(|known| known.shortage != Shortage::Pace)
     }
 
     pub(in crate::clients) fn bytes(&self) -> usize {
@@ -87,7 +102,8 @@ impl QuotaWaitQueue {
 
     /// For `connection.blocked`.
     pub(in crate::clients) fn why_blocked(&self) -> Option<&'static str> {
-        self.is_blocked.then_some("the vhost has reached its storage quota")
+        let by_quota = self.is_blocked.then_some("the vhost has reached its storage quota");
+        by_quota.or(self.shortage.and_then(|known| known.shortage.reason()))
     }
 
     pub(super) fn first(&self) -> Option<&Request> {
@@ -101,12 +117,12 @@ impl QuotaWaitQueue {
     }
 
     pub(super) fn pop(&mut self) -> Option<Request> {
-        self.is_blocked = false;
+        (self.is_blocked, self.shortage) = (false, None);
         self.requests.pop_front().inspect(|request| self.bytes -= weight(request))
     }
 
     pub(in crate::clients) fn take_all(&mut self) -> VecDeque<Request> {
-        (self.bytes, self.is_blocked) = (0, false);
+        (self.bytes, self.is_blocked, self.shortage) = (0, false, None);
         std::mem::take(&mut self.requests)
     }
 
@@ -158,10 +174,14 @@ impl Client {
 
     /// Called when the session ends.
     pub(in crate::clients) fn drop_wait_queue(&mut self, cx: &mut Cx) {
+        let (cause, remedy) = match self.wait_queue.shortage {
+            Some(_) => ("a lack of space", "free space"),
+            None => ("a quota", "raise the quota"),
+        };
         if self.wait_queue.take_all().iter().any(|request| message_bytes(request) > 0) || self.wait_queue.is_abandoned {
             let text = format!(
-                "the connection of {} has ended, and its publishes that a quota held back are dropped; the messages that \
-                 it acknowledged after them are requeued; use publisher confirms, or raise the quota",
+                "the connection of {} has ended, and its publishes that {cause} held back are dropped; the messages that \
+                 it acknowledged after them are requeued; use publisher confirms, or {remedy}",
                 self.endpoint.peer
             );
             cx.event(Severity::Warning, text);

@@ -5,7 +5,6 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
 use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::{DEFAULT_DLQ, MetaCommand, MetaMachine, QueueType};
-use holdfast_machines::queue::QueueCommand;
 use holdfast_session::jms::DEFAULT_DLQ_ARGUMENT;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
@@ -169,7 +168,8 @@ pub(in crate::clients) fn purge(
     let PermittedQueue { name, queue, group, .. } = permitted;
     refuse_for_stream("queue.purge", queue, cluster)?;
     let then = Continuation::Purge { name: name.to_owned() };
-    commands.ask(group, QueueCommand::Purge { queue }, Waiter::Call { conn, channel, continuation: then }, cluster);
+    let command = cluster.full_disks().purge_of(queue, group);
+    commands.ask(group, command, Waiter::Call { conn, channel, continuation: then }, cluster);
     Ok(())
 }
 

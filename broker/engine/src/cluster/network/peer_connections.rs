@@ -7,6 +7,7 @@ use holdfast_machines::{Machine, invariant};
 use holdfast_replica::EnvelopeError;
 
 use crate::cluster::Cluster;
+use crate::cluster::disk_owner::next_space_report;
 use crate::cluster::member_identity::MemberUuid;
 use crate::cluster::membership::forced_recovery_fencing::other_epoch;
 use crate::cluster::membership::local_identity::LocalMember;
@@ -201,7 +202,7 @@ impl Cluster {
                 self.network.peers.is_shutting_down() || self.replicas.hosts().is_some_and(|host| host.is_draining());
             let members: Vec<MemberId> = self.network.peers.iter().map(|(member, _)| member).collect();
             let hears: Vec<MemberId> = self.network.peers.linked_and_heard(cx.now).collect();
-            let reports = [self.slowness.take_report(), next_volume_report(self, cx)];
+            let reports = [self.slowness.take_report(), next_volume_report(self, cx), next_space_report(self, cx.now)];
             for member in members {
                 let heartbeat = Heartbeat {
                     boot: self.local.boot(),

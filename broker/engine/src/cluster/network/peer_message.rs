@@ -29,7 +29,7 @@ use crate::peer_protocol::recovery_points::PointMessage;
 use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
 use crate::peer_protocol::stream_reads::ReaderMessage;
 use crate::peer_protocol::surviving_replica_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
-use crate::peer_protocol::volume_report::VolumeReport;
+use crate::peer_protocol::volume_report::{SpaceReport, VolumeReport};
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/internals/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +82,8 @@ pub(crate) enum PeerMessage {
     HealthSample(Box<HealthSampleReport>),
     /// Follows a heartbeat once a second. Needs [`holdfast_machines::MachineVersion::PLACEMENT_BY_BYTES`].
     Volume(Box<VolumeReport>),
+    /// Follows a heartbeat. Needs [`holdfast_machines::MachineVersion::SPACE_REPORTS`].
+    Space(Box<SpaceReport>),
     /// Follows each heartbeat. This message and the next need [`holdfast_machines::MachineVersion::SECOND_PROCESSES`].
     DiskProgress(DiskProgress),
     /// The receiver is a second process with a member's identity, and must say so in its hellos.
@@ -319,6 +321,7 @@ impl PeerMessage {
             Self::Heartbeat(_)
             | Self::HealthSample(_)
             | Self::Volume(_)
+            | Self::Space(_)
             | Self::DiskProgress(_)
             | Self::AlarmCauses(_)
             | Self::AskClock(_)
@@ -411,6 +414,7 @@ impl Codec for PeerMessage {
             Self::Heartbeat(heartbeat) => tagged(out, 3, |out| heartbeat.encode(out)),
             Self::HealthSample(report) => tagged(out, 29, |out| report.encode(out)),
             Self::Volume(report) => tagged(out, 28, |out| report.encode(out)),
+            Self::Space(report) => tagged(out, 240, |out| report.encode(out)),
             Self::DiskProgress(disk) => tagged(out, 24, |out| {
                 disk.boot.encode(out);
                 disk.sequence.encode(out);
@@ -616,6 +620,7 @@ impl Codec for PeerMessage {
             3 => Self::Heartbeat(Codec::decode(input)?),
             29 => Self::HealthSample(Codec::decode(input)?),
             28 => Self::Volume(Codec::decode(input)?),
+            240 => Self::Space(Codec::decode(input)?),
             24 => Self::DiskProgress(DiskProgress { boot: Codec::decode(input)?, sequence: Codec::decode(input)? }),
             25 => Self::Denounced,
             230 => Self::LacksLease,

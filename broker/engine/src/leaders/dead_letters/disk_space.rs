@@ -1,51 +1,65 @@
-//! Decides when dead letters and delayed messages wait for a disk alarm.
+//! Decides when dead letters and delayed messages wait for disk space.
 //!
-//! If only their target is on the full disk, they wait until the alarm ends. If their source is on it too, they are
+//! If only their target is on a full disk, they wait until the alarm ends. If their source is on it too, they are
 //! throttled instead, since consuming them may be what ends the alarm. At full speed they would fill the disk, because
-//! each is written to its target before its source frees it.
+//! each is written to its target before its source frees it. Those of transient queues are throttled likewise, since
+//! they would wait in memory.
 
-use holdfast_machines::ids::{QueueId, RaftGroupId};
-use holdfast_machines::meta::Volume;
+use holdfast_journal::SpaceUse;
+use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId};
+use holdfast_machines::meta::Placement;
 
 use super::DeadLetterPublisher;
-use crate::cluster::volume_usage::share_of_spare;
-use crate::peer_protocol::raft_group_ids::group_of;
+use crate::cluster::disk_owner::{Disks, Room, members_of};
 
-/// Letters for a queue without a backlog leave a quarter of the alarm's limit free, but no more than this.
-const MAX_KEPT_BYTES: u64 = 64 << 20;
-
-/// The bytes that dead letters may still use. If their target has a backlog, they leave space to repack their source.
-fn spare_bytes(volume: Volume, target_has_backlog: bool) -> u64 {
-    let quarter = volume.limit_bytes / 4;
-    let kept = if target_has_backlog { 3 * quarter } else { quarter.min(MAX_KEPT_BYTES) };
-    volume.free_bytes.saturating_sub(kept)
+/// The bytes in a target queue.
+#[derive(Clone, Copy)]
+struct TargetBytes {
+    /// Including those that consumers have not acknowledged.
+    stored: u64,
+    /// The same, or 0 if no message waits for a consumer.
+    backlog: u64,
 }
 
 impl DeadLetterPublisher<'_> {
-    /// Whether a group's dead letters and delayed messages must wait for a disk of this queue now.
-    pub(super) fn waits_for_disk(&self, from: RaftGroupId, to: QueueId) -> bool {
-        // The publishers of transient queues are blocked instead.
-        if from == self.cluster.local.transient_group() || !self.cluster.reports_volumes() {
+    /// Whether this many bytes of a group's dead letters and delayed messages must wait for a disk of this queue now.
+    pub(super) fn waits_for_disk(&self, from: RaftGroupId, to: QueueId, bytes: u64) -> bool {
+        let cluster = &*self.cluster;
+        if cluster.disk_owner.has_plenty_for(bytes) || !cluster.reports_volumes() {
             return false;
         }
-        let full_disks = self.cluster.full_disks();
-        full_disks.reached_by(to).any(|member| {
-            // A report from before the alarm shows too much space.
-            let volume = self.cluster.volumes.of(member).filter(|volume| volume.has_alarm);
-            let spare = volume.map_or(0, |volume| spare_bytes(volume, self.has_backlog(to)));
-            !full_disks.has_replica_on(from, member)
-                || self.leaders.dead_letters.bytes_to_full_disks >= share_of_spare(spare, self.cluster)
-        })
+        let (is_transient, full_disks) = (from == cluster.local.transient_group(), cluster.full_disks());
+        if !is_transient && full_disks.reached_by(to).any(|member| !full_disks.has_replica_on(from, member)) {
+            return true;
+        }
+        match cluster.metadata().and_then(|meta| meta.queue(to)).map(|info| &info.placement) {
+            Some(Placement::Replicated { group }) => {
+                members_of(*group, cluster).any(|member| !self.may_move(to, *group, member, bytes))
+            }
+            // Its own dead letters may be waiting for the full disk, in memory.
+            Some(Placement::Transient { .. }) => {
+                !is_transient && cluster.transient_overdraft.is_used_up() && full_disks.reached_by(to).next().is_some()
+            }
+            None => false,
+        }
     }
 
-    /// Whether the queue has ready messages. False if this member has no replica of it.
-    fn has_backlog(&self, queue: QueueId) -> bool {
-        let group = self.cluster.metadata().and_then(|meta| group_of(meta, queue));
-        let machine = group.and_then(|group| self.leaders.queue_machine(group, self.cluster));
-        machine.is_some_and(|machine| machine.ready(queue).next().is_some())
+    /// The less space is left, the emptier the target must be.
+    fn may_move(&self, queue: QueueId, group: RaftGroupId, member: MemberId, bytes: u64) -> bool {
+        let has_room = |by, held_bytes| Disks(self.cluster).room_on(member, bytes, by, held_bytes) == Room::Now;
+        has_room(SpaceUse::MoveToBacklog, 0) || {
+            let TargetBytes { stored, backlog } = self.target_bytes(queue, group, member);
+            has_room(SpaceUse::MoveToConsumer, backlog) || has_room(SpaceUse::SlowMove, stored)
+        }
     }
 
-    pub(super) fn reaches_full_disk(&self, queue: QueueId) -> bool {
-        self.cluster.full_disks().reached_by(queue).next().is_some()
+    /// From this member's replica, or else from the last report of the member with the disk.
+    fn target_bytes(&self, queue: QueueId, group: RaftGroupId, member: MemberId) -> TargetBytes {
+        let Some(machine) = self.leaders.queue_machine(group, self.cluster) else {
+            let stored = self.cluster.volumes.replica_bytes(member, group);
+            return TargetBytes { stored, backlog: stored };
+        };
+        let stored = machine.stored_bytes(queue).unwrap_or(0);
+        TargetBytes { stored, backlog: if machine.ready(queue).next().is_some() { stored } else { 0 } }
     }
 }

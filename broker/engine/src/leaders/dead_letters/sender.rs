@@ -1,5 +1,6 @@
 //! Sends one dead-lettered message to its target queues, skipping those that already have it or cannot accept it now.
 
+use holdfast_machines::DiskEffect;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::queue::{DeadLetter, IfFull, QueueCommand, Span};
@@ -95,16 +96,18 @@ impl DeadLetterPublisher<'_> {
         let may_follow_parked = !letters.round.has_seen(number)
             && self.cluster.reports_volumes()
             && group != self.cluster.local.transient_group();
+        let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
+        // If its copies do not fit together, they are sent one by one.
+        let all_bytes = DiskEffect::bytes_of(&message) * targets.len() as u64;
         let may_wait = |to: &Target| {
             // A queue that has lost its limit, or whose disk alarm has ended, still gets its letters in order.
             let follows_others = may_follow_parked || letters.backlogs.contains_key(&to.queue);
-            self.waits_for_disk(group, to.queue)
+            self.waits_for_disk(group, to.queue, all_bytes)
                 || !passes_limits && (follows_others || to.max_capacity.is_some() && !drops_refused)
         };
         let (in_order, at_once): (Vec<_>, Vec<_>) =
             targets.into_iter().filter(|to| lacks(to.queue)).partition(may_wait);
         let has_replies = !replies.is_empty() && lacks(REPLIES);
-        let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
         let mut sending = OutgoingDeadLetter {
             from: group,
             number,
@@ -130,9 +133,6 @@ impl DeadLetterPublisher<'_> {
             sending.attempts.push(Attempt::ended(REPLIES));
         }
         let OutgoingDeadLetter { attempts, is_complete, has_joined_backlog, .. } = sending;
-        // Counted after all targets, so that the letter cannot use up the allowance between two of them.
-        let to_full_disks = attempts.iter().filter(|attempt| self.reaches_full_disk(attempt.queue)).count();
-        self.leaders.dead_letters.bytes_to_full_disks += (to_full_disks * size) as u64;
         let is_sent = is_complete || !attempts.is_empty();
         let is_due = self.cluster.metadata().is_some_and(|meta| meta.delayed_exchange(letter.queue).is_some());
         self.leaders.dead_letters.change(group, |letters| {
@@ -186,7 +186,7 @@ impl DeadLetterPublisher<'_> {
     /// Offers a letter to a queue that may refuse it, or adds it to the queue's backlog.
     fn offer_or_enqueue(&mut self, sending: &mut OutgoingDeadLetter, target: &Target) {
         let (number, body_bytes) = (sending.number, sending.message.body.len() as u64);
-        let waits_for_disk = self.waits_for_disk(sending.from, target.queue);
+        let waits_for_disk = self.waits_for_disk(sending.from, target.queue, DiskEffect::bytes_of(&sending.message));
         if !waits_for_disk && !sending.drops_refused && target.max_capacity.is_some_and(|max| body_bytes > max.bytes) {
             // The letter waits until the limit is raised. In the backlog, it would hold up all later ones.
             sending.is_complete = false;
@@ -199,6 +199,7 @@ impl DeadLetterPublisher<'_> {
         }
         let letters = self.leaders.dead_letters.groups.entry(sending.from).or_default();
         let backlog = letters.backlogs.entry(target.queue).or_insert_with(|| Backlog::new(target.group));
+        backlog.waits_for_disk |= waits_for_disk;
         if sending.drops_refused {
             backlog.stop_waiting_for_capacity();
         }

@@ -59,7 +59,8 @@ pub(super) struct Backlog {
     asked: Option<Instant>,
     /// Whether this member has logged that the letters wait.
     is_told: bool,
-    waits_for_disk: bool,
+    /// Whether its first letter has found no room since the backlog was last checked.
+    pub(super) waits_for_disk: bool,
     /// Whether this member has logged that they wait for a disk.
     is_told_of_disk: bool,
 }
@@ -87,6 +88,10 @@ impl Backlog {
 
     fn is_open(&self) -> bool {
         self.capacity.messages > 0 && self.offered_bytes < OFFERED_BYTES
+    }
+
+    fn takes_next(&self) -> bool {
+        self.is_open() && !self.waits_for_disk
     }
 
     /// Whether the letters wait until the queue has capacity.
@@ -182,7 +187,7 @@ impl DeadLetterPublisher<'_> {
         let Some(letters) = self.leaders.dead_letters.groups.get(&group) else { return false };
         let mut open = Vec::new();
         for queue in Vec::from_iter(letters.backlogs.keys().copied()) {
-            let waits_for_disk = self.waits_for_disk(group, queue);
+            let waits_for_disk = self.waits_for_disk(group, queue, 1);
             let Some(backlog) = self.leaders.dead_letters.backlog(group, queue) else { continue };
             // The letters for a deleted queue are routed again.
             let is_deleted = self.cluster.metadata().is_some_and(|meta| meta.queue(queue).is_none());
@@ -191,7 +196,8 @@ impl DeadLetterPublisher<'_> {
             }
             backlog.waits_for_disk = waits_for_disk;
             if waits_for_disk {
-                if !std::mem::replace(&mut backlog.is_told_of_disk, true)
+                if self.cluster.alarms.cluster.disk
+                    && !std::mem::replace(&mut backlog.is_told_of_disk, true)
                     && let Some(info) = self.cluster.metadata().and_then(|meta| meta.queue(queue))
                 {
                     let (name, vhost) = (&info.name, &info.vhost);
@@ -221,7 +227,7 @@ impl DeadLetterPublisher<'_> {
                 None => {}
             }
             // If the letter is still there although the queue has capacity, it does not go to this queue any more.
-            if let Some(backlog) = self.leaders.dead_letters.backlog(group, queue).filter(|it| it.is_open()) {
+            if let Some(backlog) = self.leaders.dead_letters.backlog(group, queue).filter(|it| it.takes_next()) {
                 backlog.forget(number);
             }
         }
@@ -232,8 +238,8 @@ impl DeadLetterPublisher<'_> {
     /// The first letter of a backlog, if it may be offered now.
     fn next_of_backlog(&self, group: RaftGroupId, queue: QueueId) -> Option<u64> {
         let letters = self.leaders.dead_letters.groups.get(&group)?;
-        let first = letters.backlogs.get(&queue).filter(|backlog| backlog.is_open())?.first()?;
-        let must_wait = self.leaders.dead_letters.is_full(group) || self.waits_for_disk(group, queue);
+        let first = letters.backlogs.get(&queue).filter(|backlog| backlog.takes_next())?.first()?;
+        let must_wait = self.leaders.dead_letters.is_full(group) || self.waits_for_disk(group, queue, 1);
         (letters.round.has_seen(first) && !must_wait).then_some(first)
     }
 

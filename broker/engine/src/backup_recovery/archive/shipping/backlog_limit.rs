@@ -111,8 +111,9 @@ mod tests {
 
     #[test]
     fn the_limit_of_the_backlog_is_the_lowest_of_setting_disk_and_memory() {
-        let disk =
-            |free_bytes, low| Some(Space { total_bytes: 10_000, free_bytes, limit_bytes: 100, low, reserve_bytes: 0 });
+        let disk = |free_bytes, low| {
+            Some(Space { total_bytes: 10_000, free_bytes, limit_bytes: 100, low, ..Space::default() })
+        };
         let fifth = MaxBacklog::Percent(20);
         let cases = [
             (0, 0, fifth, disk(9_000, false), 2_000),

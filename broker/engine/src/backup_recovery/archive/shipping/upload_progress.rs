@@ -1,6 +1,6 @@
 //! Tells how well uploads keep up, which decides how much of a nearly full disk their backlog may take.
 
-use holdfast_journal::Space;
+use holdfast_journal::{Space, SpaceUse};
 
 use crate::cx::config::ArchiveSettings;
 use crate::stats::{ArchiveState, ArchiveStatus};
@@ -34,13 +34,13 @@ impl UploadProgress {
 
     /// The largest backlog that the disk allows. `reusable_bytes` are taken now by the backlog itself and by garbage.
     pub(super) fn max_bytes(self, space: Space, reusable_bytes: u64) -> u64 {
-        let above = |floor: u64| space.free_bytes.saturating_add(reusable_bytes).saturating_sub(floor);
+        let reused = Space { free_bytes: space.free_bytes.saturating_add(reusable_bytes), ..space };
         match self {
             // A gap would free the space no sooner than the next upload does.
             Self::Current if !space.low || space.reserve_bytes > 0 => u64::MAX,
-            Self::Working if !space.low => above(space.limit_bytes.saturating_add(space.limit_bytes / 4)),
+            Self::Working if !space.low => reused.spare_bytes(SpaceUse::ArchiveBacklog),
             // Compaction needs time to free what is given up.
-            Self::Stalled if !space.low => above(space.limit_bytes.saturating_mul(2)) / 2,
+            Self::Stalled if !space.low => reused.spare_bytes(SpaceUse::StalledArchive) / 2,
             _ => 0,
         }
     }

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Permit, Resource};
 use holdfast_amqp_codec::Properties;
+use holdfast_journal::SpaceUse;
+use holdfast_machines::DiskEffect;
 use holdfast_machines::Publication;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{QueueId, RaftGroupId, SessionId};
@@ -21,8 +23,10 @@ use super::replica_memory_limits::ReplicaMemory;
 use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::amqp::routing_headers::{OVERHEAD_BYTES, property_of};
 use crate::clients::Commands;
+use crate::clients::connections::flow_control::is_full_transient;
 use crate::clients::gate::audit::Audit;
 use crate::clients::gate::route;
+use crate::cluster::disk_owner::{DiskDemand, Disks, Room};
 use crate::cluster::{Cluster, stop_serving_on_takeover};
 use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
@@ -110,6 +114,31 @@ fn routes_of(permit: Permit<'_>, will: &Message, vhost: &str, meta: &MetaMachine
     route(permit, &publication, meta, &mut queues).map(|_| queues).unwrap_or_default()
 }
 
+/// Whether the disks have room for the copies of a will. If so, they are added to `demand`, which has the earlier ones of
+/// this tick. A will without room stays in its session.
+fn has_room(
+    copies: &[(SessionId, QueueId, Message)],
+    demand: &mut DiskDemand,
+    meta: &MetaMachine,
+    cluster: &Cluster,
+) -> bool {
+    let stored = copies.iter().filter_map(|(_, queue, will)| Some((group_of(meta, *queue)?, will)));
+    let (mut with_these, mut has_room) = (None, true);
+    for (group, will) in stored {
+        if cluster.replicas.transient_owner(group).is_none() {
+            with_these.get_or_insert_with(|| demand.clone()).add(group, DiskEffect::bytes_of(will), cluster);
+        } else if cluster.transient_overdraft.is_used_up() {
+            has_room &= !is_full_transient(group, cluster);
+        }
+    }
+    let Some(with_these) = with_these.filter(|_| has_room) else { return has_room };
+    has_room = Disks(cluster).room_for(&with_these, SpaceUse::FirstMessage) == Room::Now;
+    if has_room {
+        *demand = with_these;
+    }
+    has_room
+}
+
 impl SessionExpiryScan {
     pub(in crate::clients) fn will_stored(&mut self, of: SessionId) {
         if let Some(absence) = self.seen.get_mut(&of).or(self.earlier.get_mut(&of)) {
@@ -139,6 +168,7 @@ impl SessionExpiryScan {
             return;
         }
         let (mut work, mut changes, mut copies) = (0, Vec::new(), Vec::new());
+        let mut demand = DiskDemand::default();
         for (id, session) in meta.mqtt_sessions_after(&std::mem::take(&mut self.cursor)) {
             let holder = session.holder;
             if !meta.is_mqtt_client_connected(session) {
@@ -157,6 +187,7 @@ impl SessionExpiryScan {
                     step = Some(Step::RemoveWill);
                     None
                 });
+                let (step_before, copies_before) = (absence.step, copies.len());
                 match (step.inspect(|step| absence.step = *step), due.zip(permit)) {
                     (Some(Step::RemoveWill), _) => changes.push(change(SessionCommand::WillSent)),
                     (Some(Step::Expire), _) => changes.push(change(SessionCommand::Expire)),
@@ -173,6 +204,11 @@ impl SessionExpiryScan {
                             .map(|queue| (holder, queue, will.message.clone())),
                     ),
                     _ => {}
+                }
+                if !has_room(&copies[copies_before..], &mut demand, meta, cluster) {
+                    work += copies.len() - copies_before;
+                    copies.truncate(copies_before);
+                    absence.step = step_before;
                 }
             }
             work += 1;
