@@ -368,13 +368,19 @@ impl Running {
         Some(self.member.host()?.machine(group)?.digest())
     }
 
-    /// Ends the present write, whose batches are then durable.
+    /// Ends the present write, whose batches are then durable. If it waits for space, it stays under way instead.
     ///
     /// # Errors
     /// When the disk failed.
-    pub fn finish_write(&mut self) -> Result<Vec<Written>, Violation> {
+    pub fn finish_write(&mut self, may_wait_for_space: bool) -> Result<Vec<Written>, Violation> {
         let batches = std::mem::take(&mut self.writing);
-        let written = self.journal.write_many(&batches).map_err(|error| error.to_string())?;
+        let written = match self.journal.write_many(&batches) {
+            Err(error) if may_wait_for_space && self.journal.may_retry(&error) => {
+                self.writing = batches;
+                return Ok(Vec::new());
+            }
+            written => written.map_err(|error| error.to_string())?,
+        };
         self.written += batches.len() as u64;
         Ok(written)
     }

@@ -51,6 +51,7 @@ pub mod broker_process;
 pub mod client;
 pub mod cloned_disks;
 pub mod disk;
+mod disk_alarms;
 pub mod diverged_disks_scenario;
 pub mod dynamic_faults;
 mod fail_on_broker_assertion;

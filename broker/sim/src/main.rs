@@ -64,6 +64,8 @@ enum ProfileName {
     Volumes,
     /// Volumes are 80 % live. After faults, each replica must catch up and each alarm must end.
     Full,
+    /// Clients fill the volumes in every way. No journal may run out of space, and consuming or purging must end the alarm.
+    Alarms,
     /// Queues with two replicas lose disks for good, and continue by themselves.
     Halves,
     /// Disks are restored from copies of different ages. The newest must be found diverged, and be kept.
@@ -168,6 +170,7 @@ impl Arguments {
             (None, Some(ProfileName::Transactions)) => Profile::Transactions,
             (None, Some(ProfileName::Streams)) => Profile::Streams,
             (None, Some(ProfileName::Full)) => Profile::Full,
+            (None, Some(ProfileName::Alarms)) => Profile::Alarms,
             (None, None) => mutation.map_or(Profile::Mixed, Mutation::profile),
             (None, _) => Profile::Mixed,
         };
@@ -218,6 +221,7 @@ impl Arguments {
             | ProfileName::Streams
             | ProfileName::Kafka
             | ProfileName::Full
+            | ProfileName::Alarms
             | ProfileName::Transactions
             | ProfileName::Shovels => fault
                 .filter(|fault| matches!(fault.coverage, Coverage::OfMembership(_)))

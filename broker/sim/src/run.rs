@@ -107,6 +107,7 @@ impl Run {
             Profile::Overload => crate::overload::play(world, &plan, self.seed, rng),
             Profile::Slow => crate::slow_members::play(world, &plan, self.seed, rng),
             Profile::Full => crate::full_members::play(world, &plan, rng),
+            Profile::Alarms => crate::disk_alarms::play(world, &plan, self.seed, rng),
             Profile::Handovers => crate::handovers::play(world, &plan, rng),
             Profile::Amqp1 => {
                 play(world, &plan)?;

@@ -51,6 +51,8 @@ pub enum Profile {
     Transactions,
     /// Volumes are 80 % live, and members fall behind.
     Full,
+    /// Clients fill the volumes in every way, and go on during the alarm.
+    Alarms,
     /// One fault of the fault list, by its number.
     Fault(u8),
 }
@@ -171,6 +173,7 @@ impl Profile {
             Self::Kafka => crate::kafka::plan(seed, &mut rng),
             Self::Streams => crate::streams::plan(seed, &mut rng),
             Self::Full => crate::full_members::plan(seed, &mut rng),
+            Self::Alarms => crate::disk_alarms::plan(),
             Self::Fault(number) => faults::plan(number, &mut rng),
         };
         if plan.min_in_sync > 1 {
@@ -202,6 +205,7 @@ impl Profile {
             Self::Transactions => "--profile transactions".to_owned(),
             Self::Streams => "--profile streams".to_owned(),
             Self::Full => "--profile full".to_owned(),
+            Self::Alarms => "--profile alarms".to_owned(),
             Self::Fault(number) => format!("--fault {number}"),
         }
     }

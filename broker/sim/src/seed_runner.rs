@@ -144,6 +144,7 @@ impl Campaign {
             Profile::Transactions => "sim PROFILE=transactions",
             Profile::Streams => "sim-streams",
             Profile::Full => "sim-full",
+            Profile::Alarms => "sim PROFILE=alarms",
             _ => "sim",
         };
         report(&outcome, name);

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import shutil
 import ssl
 import subprocess
@@ -97,8 +98,21 @@ class SmallVolumes:
         addresses = self.addresses[at]
         return Broker("volumes", [int(addresses["amqp"].split(":")[1])], [addresses["management"]], self.folder / "log")
 
+    def volume(self, at: int) -> Path:
+        return Path(f"/proc/{self.pids[at]}/root{self.folder}/m{at}")
+
     def used_mib(self) -> list[int]:
-        return [shutil.disk_usage(f"/proc/{pid}/root{self.folder}/m{at}").used >> 20 for at, pid in enumerate(self.pids)]
+        return [shutil.disk_usage(self.volume(at)).used >> 20 for at in range(len(self.pids))]
+
+    def take_space(self, at: int, left_bytes: int) -> None:
+        """Fills a volume with a file that is not Holdfast's."""
+        with (self.volume(at) / "filler").open("ab") as filler:
+            if (more := shutil.disk_usage(self.volume(at)).free - left_bytes) > 0:
+                os.posix_fallocate(filler.fileno(), filler.tell(), more)
+
+    def exited(self) -> dict[int, int]:
+        """The exit codes of the members that no longer run."""
+        return {at: code for at, process in self.processes.items() if (code := process.poll()) is not None}
 
     def data_mib(self) -> list[int]:
         return [it["replicaBytes"] >> 20 for it in sorted(self.health().get("data", []), key=lambda it: it["member"])]

@@ -62,7 +62,7 @@ pub fn plan(seed: u64, rng: &mut Rng) -> Plan {
 }
 
 pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<Summary, Violation> {
-    shrink_volumes(world)?;
+    shrink_volumes(world, VOLUME_BYTES)?;
     run::bootstrap(world)?;
     run::add_clients(world, plan);
     write(world, 110)?;
@@ -80,11 +80,11 @@ pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<Summ
     run::judge(world, plan)
 }
 
-fn shrink_volumes(world: &mut World) -> Result<(), Violation> {
+pub(crate) fn shrink_volumes(world: &mut World, volume_bytes: u64) -> Result<(), Violation> {
     for member in 0..MEMBERS {
         world.crash(member, false);
         let process = &mut world.processes[member];
-        process.volume_bytes = Some(VOLUME_BYTES);
+        process.volume_bytes = Some(volume_bytes);
         process.limits.copy_bytes_per_second = COPY_BYTES_PER_SECOND;
         process.limits.snapshot_chunk_bytes = 16 << 10;
         (process.limits.checkpoint_bytes, process.limits.max_tail_bytes) = (2 * SEGMENT_BYTES, 8 * SEGMENT_BYTES);

@@ -166,7 +166,7 @@ impl World {
         }
         let calls = self.disk_rng.range(0, 4);
         self.processes[member].disk.die_after(calls);
-        let _ = running.finish_write();
+        let _ = running.finish_write(false);
     }
 
     pub(super) fn start_write(&mut self, member: usize) {
@@ -180,7 +180,7 @@ impl World {
             return;
         }
         running.writing = running.queued.drain(..).collect();
-        let takes = self.disk_rng.range(150, 3_000) + extra;
+        let takes = (self.disk_rng.range(150, 3_000) + extra).max(running.journal.write_interval_us());
         running.core.count_write(takes);
         self.schedule(now + takes, Event::DiskDone { member, life });
     }
@@ -190,25 +190,33 @@ impl World {
             return Ok(());
         }
         self.finish_write(member, self.skips_sync(member))?;
+        if self.processes[member].running.as_ref().is_some_and(|running| !running.writing.is_empty()) {
+            self.schedule(self.now_us + GRANT_EVERY_US, Event::DiskDone { member, life });
+            return Ok(());
+        }
         self.carry_out_holds(member)?;
         self.maintain_full_volume(member, 0)?;
         self.start_write(member);
         Ok(())
     }
 
+    /// The write stays under way if a fault has filled the disk. Nothing else may leave a journal without space.
     pub(super) fn finish_write(&mut self, member: usize, skip_sync: bool) -> Result<(), Violation> {
         let process = &mut self.processes[member];
+        let may_wait = process.is_disk_filled();
         let Some(running) = &mut process.running else { return Ok(()) };
         let told = running.writing.iter().filter(|_| self.copies_sought > 0);
         let ops: Vec<Op> = told.flat_map(|batch| batch.ops.iter().cloned()).collect();
         process.disk.skip_syncs(skip_sync);
-        let outcome = running.finish_write().and_then(|written| Ok((written, running.run_maintenance()?)));
+        let outcome = running.finish_write(may_wait).and_then(|written| Ok((written, running.run_maintenance()?)));
         process.disk.skip_syncs(false);
         let (written, maintenance) = match outcome {
             Ok(written) => written,
             Err(Violation(error)) => return self.disk_failed(member, error),
         };
-        self.invariants.copies.written(member, &ops);
+        if !written.is_empty() {
+            self.invariants.copies.written(member, &ops);
+        }
         self.rot.remember(member, &written);
         for one in written {
             self.give(member, Input::Written(one))?;

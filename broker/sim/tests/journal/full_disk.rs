@@ -355,11 +355,11 @@ fn a_segment_in_preparation_can_be_used_on_a_full_disk() {
     assert_eq!(recovered.groups[0].entries.len() as u64, next - 1);
 }
 
-const LARGE_BYTES: usize = 6_000;
+const BATCH_ENTRIES: u64 = 30;
 
-fn large_entry(index: u64) -> Batch {
-    let op = Op::Entry { key: test_key(1), index, term: 1, payload: vec![index as u8; LARGE_BYTES].into() };
-    Batch { id: BatchId(index), ops: vec![op] }
+fn batch_after(last: u64) -> Batch {
+    let entry = |index| Op::Entry { key: test_key(1), index, term: 1, payload: vec![index as u8; 180].into() };
+    Batch { id: BatchId(last), ops: (last + 1..=last + BATCH_ENTRIES).map(entry).collect() }
 }
 
 fn config_with_reserve(nonce: u64) -> JournalConfig {
@@ -373,8 +373,8 @@ fn filled_to_the_end() -> (SimDisk, Journal<SimDisk>, u64) {
     disk.set_capacity(Some(40 * small_config(1).segment_bytes));
     let (mut journal, _) = Journal::open(disk.clone(), config_with_reserve(1)).expect("open");
     let mut last = 0;
-    while journal.write(&large_entry(last + 1)).is_ok() {
-        last += 1;
+    while journal.write(&batch_after(last)).is_ok() {
+        last += BATCH_ENTRIES;
         while run_task(&mut journal) {}
         kept_up(&mut journal);
     }
@@ -385,7 +385,7 @@ fn filled_to_the_end() -> (SimDisk, Journal<SimDisk>, u64) {
 fn a_write_that_finds_no_space_can_be_repeated() {
     let (disk, mut journal, last) = filled_to_the_end();
     let machine = Bytes::from(vec![7; 2_000]);
-    let mut batch = large_entry(last + 1);
+    let mut batch = batch_after(last);
     batch.ops.push(Op::Checkpoint { key: test_key(2), index: 1, term: 1, conf: Bytes::new(), machine });
     batch.ops.push(Op::Identity(Bytes::from_static(b"me")));
     let used_bytes = disk.used_bytes();
@@ -400,7 +400,7 @@ fn a_write_that_finds_no_space_can_be_repeated() {
     drop(journal);
     disk.set_capacity(None);
     let (_, recovered) = Journal::open(disk, config_with_reserve(2)).expect("open again");
-    assert_eq!((recovered.groups[0].entries.len() as u64, recovered.findings), (last + 1, vec![]));
+    assert_eq!((recovered.groups[0].entries.len() as u64, recovered.findings), (last + BATCH_ENTRIES, vec![]));
     assert!(recovered.groups[1].checkpoint.is_some() && recovered.identity.is_some());
 }
 

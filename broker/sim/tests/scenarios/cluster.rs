@@ -44,6 +44,14 @@ fn catching_up_from_the_logs_of_several_groups_does_not_fill_a_volume() {
     passes(Profile::Full, 1);
 }
 
+/// The seed chooses the source: first messages, and dead letters of transient and of durable queues.
+#[test]
+fn clients_that_go_on_during_a_disk_alarm_stop_no_member() {
+    for seed in [13, 3, 4] {
+        passes(Profile::Alarms, seed);
+    }
+}
+
 #[test]
 fn stomp_and_mqtt_clients_lose_nothing_that_was_acknowledged() {
     for seed in 1..=2 {
