@@ -6,10 +6,12 @@
 //! | `heartbeat_fast_lane` | keeps a leader in office while it sends large entries |
 //! | `leader_failover` | which voter campaigns first when a member dies |
 //! | `slow_network_handover` | a leader whose followers get entries too late hands leadership over |
+//! | `full_disk_handover` | so does a new leader whose followers have no space for its last entries |
 //! | `large_entry_allowance` | more time before such hand-overs while a very large entry is written |
 //! | `announce_stopped_replica` | tells the peers that a replica is out of service |
 
 pub(crate) mod announce_stopped_replica;
+pub(crate) mod full_disk_handover;
 pub(crate) mod heartbeat_fast_lane;
 pub(crate) mod large_entry_allowance;
 pub(crate) mod leader_failover;

@@ -94,28 +94,34 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
     }
 
-    /// Asks the voter with the longest log to campaign. Raft's own transfer would first send the rest of the log over
-    /// these slow links. The voter has all committed entries, and can be elected without the rest, as after a crash of
-    /// this member (Raft thesis, 3.10 and 5.4.1).
     fn leave_slow_links(&mut self, cx: &mut Context<M::Effect>) {
-        let raft = &self.raw.raft;
-        if raft.lead_transferee.is_some() || raft.has_pending_conf() {
+        if self.raw.raft.has_pending_conf() {
             return;
+        }
+        if let Some(to) = self.hand_over_without_tail(cx) {
+            info!(group = %self.id, to = %to.member, "followers get entries too late: handing leadership over");
+            cx.left_slow_links = Some(cx.now);
+        }
+    }
+
+    /// Asks the voter with the longest log to campaign, and returns it. Raft's own transfer would first send it the
+    /// rest of the log. The voter has all committed entries, and can be elected without the rest, as after a crash of
+    /// this member (Raft thesis, 3.10 and 5.4.1).
+    pub fn hand_over_without_tail(&mut self, cx: &mut Context<M::Effect>) -> Option<ReplicaId> {
+        if self.raw.raft.lead_transferee.is_some() {
+            return None;
         }
         let mut successors = self.successors();
         successors.retain(|voter| self.would_vote(*voter, cx));
         let is_majority = |half: &Vec<u64>| {
             successors.iter().filter(|voter| half.contains(&voter.raft_id())).count() > half.len() / 2
         };
-        let Some(to) = successors.first().copied().filter(|_| self.voter_sets.iter().all(is_majority)) else {
-            return;
-        };
-        info!(group = %self.id, to = %to.member, "followers get entries too late: handing leadership over");
+        let to = successors.first().copied().filter(|_| self.voter_sets.iter().all(is_majority))?;
         let mut message = Message { term: self.term(), ..Message::default() };
         message.set_msg_type(MessageType::MsgTimeoutNow);
         self.post(to, message, cx);
         self.waiting.asks(cx.now);
-        cx.left_slow_links = Some(cx.now);
+        Some(to)
     }
 
     /// Tells whether a voter has answered this leader, and can be expected to vote soon. A replica that is out of

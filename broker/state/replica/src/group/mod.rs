@@ -97,6 +97,8 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub late_votes: LateVotes,
     /// How long this leader has waited for its followers to get an entry.
     pub waiting: ReplicationWait,
+    /// How long this leader has waited for its first commit, during a disk alarm.
+    pub ticks_without_commit: u32,
     pub announced: Leadership,
     pub announced_at: Instant,
     /// Outputs that wait until this leader can prove its lease.
@@ -266,6 +268,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             probed: BTreeMap::new(),
             late_votes: LateVotes::default(),
             waiting: ReplicationWait::default(),
+            ticks_without_commit: 0,
             announced: Leadership { term, ..Leadership::default() },
             announced_at: cx.now,
             withheld: VecDeque::new(),

@@ -28,6 +28,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.maybe_compact(cx);
         self.release_withheld(cx);
         self.watch_commits(cx);
+        self.watch_first_commit(cx);
         self.watch_progress(cx);
         self.ask_for_change(cx);
         self.quiesce_if_idle(cx);

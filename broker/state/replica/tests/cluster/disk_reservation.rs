@@ -233,3 +233,28 @@ fn forced_recoveries_that_only_fit_one_at_a_time_run_in_turn() {
     let is_leading = |cluster: &mut Cluster, group| cluster.host(2).is_leading(RaftGroupId(group));
     cluster.run_until(5_000, |cluster| is_leading(cluster, 5) && is_leading(cluster, 6));
 }
+
+#[test]
+fn a_leader_whose_last_entry_fits_on_no_other_disk_gives_way() {
+    let mut cluster = Cluster::settled(41);
+    cluster.put(1, 0..3);
+    cluster.run_ms(100);
+    cluster.crash(2);
+    cluster.crash(3);
+    cluster.propose(1, put_sized(3, 100_000)).unwrap();
+    cluster.run_ms(5_000);
+    // Only the longest log can win with two voters.
+    for id in [2, 3] {
+        cluster.restart(id);
+        (1..=id).for_each(|id| report_free_space(&mut cluster, id, LIMIT - 1));
+        cluster.run_until(10_000, |cluster| cluster.role(1) == Role::Leader);
+    }
+    assert_eq!(cluster.leading(), None);
+
+    cluster.run_until(30_000, |cluster| cluster.leading().is_some());
+    let leader = cluster.leading().unwrap();
+    cluster.put(leader, 4..5);
+    cluster.run_ms(1_000);
+    cluster.assert_converged();
+    assert_eq!(cluster.ledger(1).numbers(), [0, 1, 2, 4]);
+}
