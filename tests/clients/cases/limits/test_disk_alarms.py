@@ -124,6 +124,17 @@ class DiskAlarms(unittest.TestCase):
             self.assertEqual(channel.queue_delete("other").method.message_count, 1)
         self.purge_and_publish(broker, "q")
 
+    def test_a_member_on_a_full_volume_takes_no_entries_that_do_not_fit(self) -> None:
+        broker = self.members.grow_to(3)
+        broker.declare("/", "q")
+        broker.publish("/", "q", [BODY] * 100)
+        self.members.kill(2)
+        broker.publish("/", "q", [BODY] * 8)
+        self.restart_without_reserve(3)
+        until("all to be ready", lambda: all(self.members.health(at).get("ready") for at in range(3)))
+        self.assertEqual([it.body for it in self.members.broker(2).take("/", "q", 3)], [BODY] * 3)
+        self.purge_and_publish(broker, "q")
+
     def test_without_any_space_a_member_stays_up_and_says_how_much_to_add(self) -> None:
         broker = self.members.grow_to(1)
         broker.declare("/", "q")

@@ -247,6 +247,10 @@ impl<F: HoldingFileSystem> Writer<F> {
     fn work(&mut self, work: &Receiver<Work>) -> Result<(), JournalError> {
         let mut together = Vec::new();
         let (mut kept_up_at, mut is_put_off) = (Instant::now(), false);
+        // Until they know the free space, followers accept entries that may not fit, and all later writes would wait.
+        if !self.keep_up()? {
+            return Ok(());
+        }
         loop {
             let (mut bytes, mut ends, mut pauses, mut waiting_since) = (0, false, false, None);
             let mut order = None;
