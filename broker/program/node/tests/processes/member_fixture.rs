@@ -84,6 +84,25 @@ impl Members {
         Self { dev, port_reservation: None, admin, members: members.into_iter().map(disk_of).collect(), dir }
     }
 
+    /// Four members, of which 0 and 1 are a quorum of the metadata's voters. Members 2 and 3 each have a queue with 20
+    /// messages that is nowhere else.
+    pub(crate) async fn with_queues_outside_the_quorum() -> Self {
+        let mut members = Self::bootstrap(4).await;
+        let three_voters = || async {
+            let answer = members.get(0, "/v1/groups").await?;
+            let metadata = answer["groups"].as_array()?.iter().find(|group| group["id"] == 0)?;
+            let voters = metadata["replicas"].as_array()?.iter().filter(|it| it["voter"] == true);
+            Some(Vec::from_iter(voters.map(|it| it["name"].clone()))).filter(|names| names.len() == 3)
+        };
+        let voters = eventually("three voters", three_voters).await;
+        members.members.sort_by_key(|member| !voters.contains(&member.name.as_str().into()));
+        for (member, queue) in [(2, "on-2"), (3, "on-3")] {
+            members.declare(member, queue, 1).await;
+            members.publish(member, queue, 0..20).await;
+        }
+        members
+    }
+
     /// Kills a member as in a crash, and returns when the process is gone.
     pub(crate) fn kill(&mut self, member: usize) {
         self.end(member, Signal::KILL);

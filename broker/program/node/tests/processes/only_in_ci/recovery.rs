@@ -227,12 +227,7 @@ async fn one_of_three_disks_cannot_rule_out_a_loss_but_two_can() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_of_separate_disks_can_be_applied_in_parts() {
-    let mut members = Members::bootstrap(4).await;
-    // Each of these queues is on one disk only.
-    for (member, queue) in [(2, "on-2"), (3, "on-3")] {
-        members.declare(member, queue, 1).await;
-        members.publish(member, queue, 0..20).await;
-    }
+    let mut members = Members::with_queues_outside_the_quorum().await;
     (0..4).for_each(|member| members.kill(member));
     members.lose(0);
     members.lose(1);
@@ -243,7 +238,8 @@ async fn a_recovery_of_separate_disks_can_be_applied_in_parts() {
         file.to_str().unwrap().to_owned()
     };
     let plan = members.plan(&[2, 3]);
-    assert_eq!((&plan["needed"], &plan["mayLose"]), (&Value::Bool(true), &Value::Bool(false)), "{plan:#}");
+    assert_eq!(plan["needed"], true, "{plan:#}");
+    assert_eq!(["on-2", "on-3"].map(|queue| &group_of(&plan, queue)["outcome"]), ["whole"; 2], "{plan:#}");
     let hash = plan["planHash"].as_str().unwrap();
     let source = &plan["plan"]["groups"][0]["source"];
     let disks = plan["plan"]["disks"].as_array().unwrap();

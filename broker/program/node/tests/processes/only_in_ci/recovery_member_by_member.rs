@@ -4,17 +4,13 @@
 use serde_json::{Value, json};
 
 use crate::cluster_fixture::eventually;
-use crate::member_fixture::{LONG_ENOUGH, Members, numbers};
+use crate::member_fixture::{LONG_ENOUGH, Members, group_of, numbers};
 
 const NONCE: &str = "00000000000000c5";
 
 /// Of four members, two have lost their disks. Each of the other two has a queue that is nowhere else.
 async fn halved() -> Members {
-    let mut members = Members::bootstrap(4).await;
-    for (member, queue) in [(2, "on-2"), (3, "on-3")] {
-        members.declare(member, queue, 1).await;
-        members.publish(member, queue, 0..20).await;
-    }
+    let mut members = Members::with_queues_outside_the_quorum().await;
     members.lose(0);
     members.lose(1);
     members
@@ -38,7 +34,8 @@ async fn inventories(members: &Members) -> Value {
 /// The plan, and the body of the requests that apply it.
 async fn plan(members: &Members, found: &Value) -> (Value, Value) {
     let plan = members.post(2, "/v1/recovery/plan", found).await.unwrap();
-    assert_eq!((&plan["needed"], &plan["mayLose"]), (&true.into(), &false.into()), "{plan:#}");
+    assert_eq!(plan["needed"], true, "{plan:#}");
+    assert_eq!(["on-2", "on-3"].map(|queue| &group_of(&plan, queue)["outcome"]), ["whole"; 2], "{plan:#}");
     let part = json!({ "planHash": plan["planHash"], "nonce": NONCE, "found": found["found"] });
     (plan, part)
 }
