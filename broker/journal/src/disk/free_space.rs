@@ -20,8 +20,9 @@ const NOTABLE_PART_OF_REST: u64 = 32;
 
 /// Shows whether a write would find space.
 const PROBE: &str = "probe.tmp";
-/// Without a reserve, footers leave this much free, or a quarter of a segment if that is less.
-const KEPT_FROM_FOOTERS: u64 = 1 << 20;
+/// Without a reserve, footers leave this much free, or a segment if that is less. It is twice what a start gains by
+/// cutting them off, so that they do not take that back.
+const KEPT_FROM_FOOTERS: u64 = 8 << 20;
 
 /// After a failed attempt to create the reserve, the next attempt waits for this many calls of [`SpaceMonitor::poll`].
 /// While nothing is written, the calls are a second apart.
@@ -163,7 +164,7 @@ impl SpaceMonitor {
 
     /// Whether a footer of this size leaves enough space for the log.
     pub(crate) fn fits_footer(&self, bytes: usize) -> bool {
-        self.seen.free_bytes >= bytes as u64 + KEPT_FROM_FOOTERS.min(self.segment_bytes / 4)
+        self.seen.free_bytes >= bytes as u64 + KEPT_FROM_FOOTERS.min(self.segment_bytes)
     }
 
     pub(crate) fn has_spent_reserve(&self) -> bool {
