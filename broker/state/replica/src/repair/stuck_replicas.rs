@@ -1,6 +1,7 @@
 //! Lets a Raft leader detect followers that lag and make no progress although their members are up.
 //!
-//! Such a follower does not count as a copy of the data, however few entries it lacks.
+//! Such a follower does not count as a copy of the data, however few entries it lacks. The log is no longer kept for it:
+//! it may have no space for the next entry, and only a Raft snapshot lets it skip to the purge that frees some.
 
 use holdfast_journal::EntryReader;
 use holdfast_machines::Machine;
@@ -41,6 +42,11 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.behind.get(&replica).is_some_and(|behind| behind.waited >= STUCK_AFTER)
     }
 
+    /// Whether the replica is stuck, and no Raft snapshot is on its way to it.
+    pub fn is_stuck_in_log(&self, replica: u64) -> bool {
+        self.is_stuck(replica) && !self.outgoing.contains_key(&ReplicaId::from_raft_id(replica))
+    }
+
     /// Called at each tick.
     pub fn watch_progress(&mut self, cx: &mut Context<M::Effect>) {
         let mut before = std::mem::take(&mut self.behind);
@@ -61,11 +67,15 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                     behind.waited += cx.config.tick;
                     if behind.waited >= STUCK_AFTER {
                         cx.outbox.push_back(HostOutput::Stuck { group: self.id, member: peer.member });
+                        (self.checkpoint_wanted, self.regular_checkpoint) = (true, None);
                     }
                 }
                 _ => {}
             }
             self.behind.insert(id, behind);
+        }
+        if self.behind.keys().any(|id| self.is_stuck(*id)) {
+            self.maybe_checkpoint(cx);
         }
     }
 }

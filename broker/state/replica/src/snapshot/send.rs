@@ -125,14 +125,21 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
     }
 
-    /// On the leader, returns the index up to which every live replica holds the log. The entries in a snapshot that is
-    /// being sent to a replica count too.
+    /// On the leader, returns the index up to which every live replica holds the log, unless it is stuck. The entries
+    /// in a snapshot that is being sent to a replica count too.
     pub fn held_by_live<E>(&self, cx: &Context<E>) -> u64 {
         let held = |(id, progress): (&u64, &Progress)| {
             let sent = self.outgoing.get(&ReplicaId::from_raft_id(*id)).map_or(0, |one| one.content.offer.index);
             progress.matched.max(sent)
         };
-        self.raw.raft.prs().iter().filter(|(id, _)| cx.is_up(**id)).map(held).min().unwrap_or(0)
+        self.raw
+            .raft
+            .prs()
+            .iter()
+            .filter(|(id, _)| cx.is_up(**id) && !self.is_stuck_in_log(**id))
+            .map(held)
+            .min()
+            .unwrap_or(0)
     }
 
     /// Prepares a snapshot if raft-rs has asked for one when there was none. Returns true if raft-rs may have more to

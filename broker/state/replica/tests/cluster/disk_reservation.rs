@@ -258,3 +258,16 @@ fn a_leader_whose_last_entry_fits_on_no_other_disk_gives_way() {
     cluster.assert_converged();
     assert_eq!(cluster.ledger(1).numbers(), [0, 1, 2, 4]);
 }
+
+#[test]
+fn a_follower_without_space_for_an_entry_skips_to_its_removal() {
+    let mut cluster = Cluster::settled(42);
+    cluster.put(1, 0..3);
+    cluster.run_ms(100);
+    report_free_space(&mut cluster, 3, LIMIT - 1);
+    cluster.propose(1, put_sized(3, 100_000)).unwrap();
+    cluster.run_ms(100);
+    consume_all_but(&mut cluster, 0);
+    cluster.run_until(40_000, |cluster| cluster.members[&3].snapshots_installed == 1);
+    assert_caught_up(&mut cluster);
+}
