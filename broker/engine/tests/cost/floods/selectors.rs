@@ -158,3 +158,23 @@ fn thousands_of_keys_reach_each_binding_once() {
     client.send_bytes(&mut member.cluster, message("amq.topic", "BCC", FieldValue::Array(keys)).into());
     run_until_published(&mut member, 1);
 }
+
+#[test]
+fn a_message_whose_cc_keys_would_stall_the_member_is_refused() {
+    let mut member = BusyMember::empty();
+    let cluster = &mut member.cluster;
+    let mut client = cluster.client(0);
+    client.declare(cluster, "q");
+    for number in 0..60 {
+        client.call(cluster, 1, bind("q", "amq.topic", &format!("{}a.#.b", "#.*.".repeat(number))));
+    }
+    let with_keys = |count| {
+        let keys = (0..count).map(|_| FieldValue::text(&format!("{}b", "a.".repeat(120))));
+        message("amq.topic", "CC", FieldValue::Array(FieldArray::from_values(keys)))
+    };
+    client.send_bytes(cluster, [with_keys(10), with_keys(480)].concat().into());
+    cluster.run_s(1);
+    let refusal = client.method(cluster).1;
+    assert!(matches!(&refusal, Method::ChannelClose { reply_code: 406, .. }), "{refusal:?}");
+    assert_eq!(cluster.take_all("q").len(), 1);
+}

@@ -114,6 +114,8 @@ pub enum RouteError {
     NoSuchExchange,
     /// The exchange is `internal`: it only accepts messages from other exchanges.
     Internal,
+    /// Matching its `CC` and `BCC` keys would stall the member.
+    TooManyKeys,
 }
 
 impl RouteError {
@@ -127,6 +129,13 @@ impl RouteError {
                 let text = format!("cannot publish to internal exchange '{exchange}' in vhost '{vhost}'");
                 Refusal { code: 403, text }
             }
+            RouteError::TooManyKeys => {
+                let text = format!(
+                    "too many CC and BCC keys for the patterns of exchange '{exchange}' in vhost '{vhost}': send \
+                     several messages with fewer keys"
+                );
+                Refusal { code: 406, text }
+            }
         }
     }
 }
@@ -136,7 +145,7 @@ impl Router {
     /// message is unroutable, which is not an error.
     ///
     /// # Errors
-    /// The exchange does not exist, or clients cannot publish to it.
+    /// The exchange does not exist, or clients cannot publish to it, or the message has too many keys.
     pub fn route(&self, publication: &Publication<'_>, queues: &mut Vec<QueueId>) -> Result<(), RouteError> {
         let routes = self.vhosts.get(publication.vhost).ok_or(RouteError::NoSuchExchange)?;
         let first = routes.exchanges.get(publication.exchange).ok_or(RouteError::NoSuchExchange)?;
@@ -144,11 +153,24 @@ impl Router {
             return Err(RouteError::Internal);
         }
         let start = queues.len();
-        let mut walk = Walk { routes, publication, headers: None, onward: Vec::new(), reached: None, steps: 0, queues };
+        let mut walk = Walk {
+            routes,
+            publication,
+            headers: None,
+            onward: Vec::new(),
+            reached: None,
+            steps: 0,
+            steps_of_copies: 0,
+            queues,
+        };
         walk.visit(publication.exchange, first);
         walk.follow();
         if let Some(effort) = publication.candidate.effort {
             effort.spend_on_bindings(walk.steps * BINDING_BYTES);
+        }
+        if walk.is_given_up() {
+            queues.truncate(start);
+            return Err(RouteError::TooManyKeys);
         }
         if queues.len() > start + 1 {
             let mut found = queues.split_off(start);
@@ -376,6 +398,9 @@ fn change_cost(
     }
 }
 
+/// What the `CC` and `BCC` keys of a client's message may take: tens of milliseconds. A usual key takes about ten steps.
+const MAX_STEPS_OF_COPIES: usize = 1 << 20;
+
 /// The route of one message through the exchanges.
 struct Walk<'a, 'b> {
     routes: &'a Routes,
@@ -387,10 +412,17 @@ struct Walk<'a, 'b> {
     reached: Option<BTreeSet<*const Targets>>,
     /// How many keys, bindings and parts of them were tried.
     steps: usize,
+    /// Those that topic exchanges took for `CC` and `BCC`.
+    steps_of_copies: usize,
     queues: &'b mut Vec<QueueId>,
 }
 
 impl<'a> Walk<'a, '_> {
+    /// The broker's own messages were confirmed already, so they are routed whatever it takes.
+    fn is_given_up(&self) -> bool {
+        self.steps_of_copies > MAX_STEPS_OF_COPIES && !self.publication.by_broker
+    }
+
     /// Visits the exchanges to which the message was forwarded. Each is visited only once, since bindings can form a
     /// cycle.
     fn follow(&mut self) {
@@ -454,9 +486,13 @@ impl<'a> Walk<'a, '_> {
             Rules::Fanout(targets) | Rules::JmsTopic(targets) => targets.iter().for_each(|target| self.go(target)),
             Rules::OneOf(targets) => targets.choose(self.publication).into_iter().for_each(|target| self.go(target)),
             Rules::Topic(trie) => {
-                for key in keys {
+                for (position, key) in keys.iter().enumerate() {
+                    if self.is_given_up() {
+                        return;
+                    }
                     let tried = trie.matches(key, |targets| self.go_once(targets));
                     self.steps += tried;
+                    self.steps_of_copies += if position > 0 { tried } else { 0 };
                 }
             }
             Rules::Headers(rules) => {
