@@ -33,9 +33,15 @@ pub(super) fn move_route(vhost: &str, message: &Message, meta: &MetaMachine) -> 
     if meta.router().route(&publication, &mut queues).is_err() {
         return MoveRoute::default();
     }
-    let is_safe_to_try = queues.len() == 1 && meta.version() >= MachineVersion::MOVES_WITHIN_LIMITS;
+    let is_delayed = queues.iter().any(|queue| meta.delayed_exchange(*queue).is_some());
+    if is_delayed {
+        let headers = || arguments_of(&properties.headers().ok().flatten().unwrap_or_default().without("x-delay"));
+        queues.clear();
+        let _ = meta.router().route(&Publication { headers: &headers, ..publication }, &mut queues);
+    }
+    let is_safe_to_try = !is_delayed && queues.len() == 1 && meta.version() >= MachineVersion::MOVES_WITHIN_LIMITS;
     queues.retain(|queue| !meta.is_stream(*queue) && has_length_limit(*queue, meta));
-    MoveRoute { limited: queues, is_safe_to_try }
+    MoveRoute { limited: queues, is_safe_to_try, is_delayed }
 }
 
 fn has_length_limit(queue: QueueId, meta: &MetaMachine) -> bool {

@@ -366,6 +366,8 @@ pub struct MoveRoute {
     pub limited: Vec<QueueId>,
     /// It has only one target, which refuses it if it is full. So an attempt neither drops nor duplicates a message.
     pub is_safe_to_try: bool,
+    /// It reaches these queues only after its `x-delay`.
+    pub is_delayed: bool,
 }
 
 /// The virtual hosts for which a request is made.

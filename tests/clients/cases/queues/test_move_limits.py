@@ -46,6 +46,19 @@ class MoveLimits(Case):
         self.stops(10, to_queue="small")
         self.assertEqual(self.bodies("small"), BODIES[:10])
 
+    def test_a_queue_behind_a_delay(self) -> None:
+        self.tenant = Tenant(self.cluster, self.vhost(self.cluster))
+        self.tenant.declare("q")
+        self.tenant.declare("small", TEN)
+        self.tenant.put("exchanges", "later", {"type": "x-delayed-message", "arguments": {"x-delayed-type": "fanout"}})
+        self.tenant.bind("small", "later", "")
+        with self.cluster.channel(self.tenant.vhost) as channel:
+            channel.confirm_delivery()
+            for body in BODIES:
+                channel.basic_publish("", "q", body, pika.BasicProperties(headers={"x-delay": 100}))
+        self.stops(10, to_exchange="later")
+        until("the end of the delay", lambda: self.bodies("small") == BODIES[:10])
+
     def test_the_other_queues_of_an_exchange_get_no_duplicates(self) -> None:
         self.fill()
         for queue, arguments in ("small", TEN), ("large", {"x-max-length": 99}), ("unlimited", {}):

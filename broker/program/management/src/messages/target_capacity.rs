@@ -39,8 +39,8 @@ pub(super) struct TargetCapacity(BTreeMap<QueueId, QueueCapacity>);
 impl TargetCapacity {
     /// All earlier parts must have been stored or refused.
     pub(super) async fn next_part(&mut self, demands: &[Demand], management: &Management) -> Result<NextPart, Refusal> {
-        // Consumers may have made space meanwhile.
-        if demands.first().is_some_and(|first| self.full_for(first).is_some()) {
+        // Consumers may have made space meanwhile. But a queue's response would leave out what is still delayed.
+        if demands.first().is_some_and(|first| !first.route.is_delayed && self.full_for(first).is_some()) {
             self.0.clear();
         }
         for (fitting, demand) in demands.iter().enumerate() {
