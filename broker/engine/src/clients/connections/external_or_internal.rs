@@ -45,6 +45,11 @@ impl Caller {
         if let Self::Link { backlog_queue, .. } = self { backlog_queue.as_deref() } else { None }
     }
 
+    /// Whether an HTTP request waits for it, which is no move.
+    pub(crate) fn is_request(&self) -> bool {
+        matches!(self, Self::InProcess(Purpose::Request))
+    }
+
     pub(crate) fn moving(&self) -> Option<&Move> {
         if let Self::InProcess(Purpose::Move(moving)) = self { Some(moving) } else { None }
     }

@@ -54,7 +54,7 @@ use crate::clients::quotas::Quotas;
 use crate::clients::quotas::throttled_publish_queue::bytes_of;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
-use crate::cluster::disk_alarm_scope::Destination;
+use crate::cluster::disk_alarm_scope::{Destination, alarm_for};
 use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
 use crate::io::ConnId;
@@ -218,6 +218,9 @@ impl Publishers {
         });
         routed.map_err(|error| refusal_of(error, vhost, exchange))?;
         scheduler::divert(publish, headers.as_ref(), gate, &mut found)?;
+        if client.endpoint.caller.is_request() {
+            check_no_alarm(vhost, &found, cluster)?;
+        }
         // A delayed message keeps its `BCC` header, because the keys in it are needed again after the delay.
         // For the same reason, a moved one loses its `CC` header.
         let is_delayed = || found.iter().any(|queue| meta.delayed_exchange(*queue).is_some());
@@ -546,6 +549,15 @@ fn check_copies_to_sessions(publish: &Publish, copies: &CcRoutingKeys, gate: Cli
         return Ok(());
     }
     gate.admit(Operation::Publish, Resource::Topic(publish.routing_key.as_bytes())).map(drop)
+}
+
+/// An HTTP request cannot be blocked: its client would give up and retry, while the request waits on.
+fn check_no_alarm(vhost: &str, queues: &[QueueId], cluster: &Cluster) -> Result<(), Refusal> {
+    let Some(reason) = queues.iter().find_map(|queue| alarm_for(vhost, Destination::Queue(*queue), cluster)) else {
+        return Ok(());
+    };
+    let text = format!("the message was not stored, because publishers are blocked ({reason}): try again later");
+    Err(Refusal::new(ReplyCode::ConnectionForced, text))
 }
 
 fn refusal_of(error: RouteError, vhost: &str, exchange: &str) -> Refusal {

@@ -86,12 +86,15 @@ fn rules_of(method: &Method, path: &[&str]) -> (RequiredAccess, Limit) {
 pub(crate) struct Admission {
     management: Arc<Management>,
     running: Arc<Semaphore>,
+    /// Deletions and purges may be what the other requests wait for, so they have slots of their own.
+    deleting: Arc<Semaphore>,
     bodies: BodyBudget,
 }
 
 impl Admission {
     pub(crate) fn new(management: Arc<Management>) -> Arc<Self> {
-        Arc::new(Self { management, running: Arc::new(Semaphore::new(AT_A_TIME)), bodies: BodyBudget::new() })
+        let slots = || Arc::new(Semaphore::new(AT_A_TIME));
+        Arc::new(Self { management, running: slots(), deleting: slots(), bodies: BodyBudget::new() })
     }
 }
 
@@ -117,7 +120,8 @@ async fn carry_out(admission: Arc<Admission>, request: Request, next: Next) -> A
     // The messages of a get are in its answer, so they must stay in their queue if nobody waits for it any more.
     let needs_connection = matches!(path[..], ["queues", _, _, "get"]);
     admission.management.check(required, &mut parts).await?;
-    let running = admission.running.clone().acquire_owned().await.map_err(|_| Refusal::unexpected_reply())?;
+    let slots = if parts.method == Method::DELETE { &admission.deleting } else { &admission.running };
+    let running = slots.clone().acquire_owned().await.map_err(|_| Refusal::unexpected_reply())?;
     let work = async move {
         let _running = running;
         let (body, _permit) = admission.bodies.read(body, limit).await?;
