@@ -30,8 +30,6 @@ const REPEAT_REPORT_EVERY: Duration = Duration::from_secs(1);
 const MAX_SHARES: usize = 8;
 /// [`SpaceUse::SlowMove`] gets this part of a share.
 const SLOW_PART: u64 = 4;
-/// A larger definition carries content, such as a will. Each checkpoint of the metadata would copy it.
-const SMALL_DEFINITION_BYTES: usize = 1 << 10;
 /// For the queues that are declared during a period.
 const NEW_QUEUES: u64 = 64;
 
@@ -336,10 +334,14 @@ impl Disks<'_> {
         if !has_alarm || command.disk_effect() != DiskEffect::Defines {
             return None;
         }
-        let by =
-            if command.to_bytes().len() > SMALL_DEFINITION_BYTES { SpaceUse::Message } else { SpaceUse::Definition };
+        let (meta, is_small) = (self.0.metadata()?, command.to_bytes().len() <= DiskEffect::SMALL_BYTES);
+        // The client of a session must get in, since it can empty its queue.
+        if is_small && matches!(command, MetaCommand::Mqtt { id, .. } if meta.is_mqtt_session_kept(id)) {
+            return None;
+        }
+        let by = if is_small { SpaceUse::Definition } else { SpaceUse::Message };
         let full_disks = accounts.values().filter(|account| account.last_bytes(by) == Some(0)).count();
-        let is_refused = 2 * full_disks > accounts.len() && self.0.metadata()?.repeated_declaration(command).is_none();
+        let is_refused = 2 * full_disks > accounts.len() && meta.repeated_declaration(command).is_none();
         let text = "the disks are full, so nothing new can be declared: consume, purge or delete queues, or add space";
         is_refused.then(|| Refusal { code: 406, text: text.to_owned() })
     }

@@ -251,6 +251,20 @@ fn with_the_last_space_nothing_new_is_declared_but_queues_are_emptied() {
 }
 
 #[test]
+fn with_the_last_space_only_known_mqtt_sessions_last() {
+    let connack_code = |cluster: &mut Cluster, client_id: u8, flags: u8| {
+        let connect = [b"\x10\x0d\0\x04MQTT\x04", &[flags, 0, 0, 0, 1, client_id][..]].concat();
+        let client = &mut stomp_and_mqtt::connect(cluster, 1, Protocol::Mqtt);
+        stomp_and_mqtt::exchange(cluster, client, &connect)[3]
+    };
+    let (cluster, persistent, clean) = (&mut Cluster::ready(3), 0, 2);
+    assert_eq!(connack_code(cluster, b'a', persistent), 0);
+    report_writable(cluster, RESERVE_KIB / 8);
+    assert_eq!([connack_code(cluster, b'a', persistent), connack_code(cluster, b'b', clean)], [0, 0]);
+    assert_eq!(connack_code(cluster, b'c', persistent), 3, "server unavailable");
+}
+
+#[test]
 fn first_messages_do_not_fill_the_memory_with_transient_queues() {
     const BUDGET_KIB: u64 = 400;
     let budgets = Budgets { transient_bytes: (BUDGET_KIB as usize) << 10, ..Budgets::default() };

@@ -5,7 +5,7 @@
 use crate::codec::Message;
 use crate::meta::mqtt_sessions::SessionCommand;
 use crate::meta::{LinkCommand, MetaCommand, TopicCommand};
-use crate::queue::{ConsumerGroupChange, QueueCommand};
+use crate::queue::{ConsumerGroupChange, ConsumerRules, QueueCommand};
 
 /// What a command does to the disks of its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +39,16 @@ impl DiskEffect {
 
     /// What a command takes besides its message.
     pub const OVERHEAD_BYTES: u64 = 32;
+
+    /// A larger definition or selector counts as content. Each checkpoint of its group would copy it.
+    pub const SMALL_BYTES: usize = 1 << 10;
+}
+
+impl ConsumerRules {
+    /// Short selectors count as nothing, since their consumers may be what ends an alarm.
+    pub fn content_bytes(&self) -> u64 {
+        self.selector.as_ref().map(String::len).filter(|bytes| *bytes > DiskEffect::SMALL_BYTES).unwrap_or(0) as u64
+    }
 }
 
 impl QueueCommand {
@@ -66,6 +76,7 @@ impl QueueCommand {
             | Self::OfferDeadLetter { message, .. }
             | Self::Survivor { message, .. } => Moves(DiskEffect::bytes_of(message)),
             Self::Pack { pack, .. } | Self::Compact { pack, .. } => Moves(pack.contents.len() as u64),
+            Self::SubscribeWith { rules, .. } if rules.content_bytes() > 0 => Adds(rules.content_bytes()),
             Self::CreateQueue { .. } => Defines,
             Self::Settle { .. }
             | Self::Purge { .. }
@@ -126,7 +137,7 @@ impl QueueCommand {
 }
 
 impl MetaCommand {
-    /// What only an administrator can set counts as steering: a policy, a user or a shovel may be what ends an alarm.
+    /// What only an administrator can set counts as steering: it may be what ends an alarm.
     pub fn disk_effect(&self) -> DiskEffect {
         use DiskEffect::{Defines, Frees, Steers};
         match self {
@@ -136,6 +147,7 @@ impl MetaCommand {
             | Self::DeclareQueue { .. }
             | Self::DeclareQueueElsewhere { .. }
             | Self::CreateSuperStream { .. }
+            | Self::PutPolicy { .. }
             | Self::BeginVhostRestore { .. }
             | Self::BeginQueueRestore { .. } => Defines,
             Self::Topics { command, .. } => match command {
@@ -146,7 +158,9 @@ impl MetaCommand {
                 | TopicCommand::Restore { .. } => Steers,
             },
             Self::Mqtt { command, .. } => match command {
-                SessionCommand::Claim { will, .. } | SessionCommand::ClaimWith { will, .. } if will.is_some() => {
+                SessionCommand::Claim { will, expiry_s, .. } | SessionCommand::ClaimWith { will, expiry_s, .. }
+                    if will.is_some() || *expiry_s > 0 =>
+                {
                     Defines
                 }
                 SessionCommand::Claim { .. } | SessionCommand::ClaimWith { .. } => Steers,
@@ -158,8 +172,8 @@ impl MetaCommand {
             },
             Self::Links { command } => match command {
                 LinkCommand::Delete { .. } => Frees,
-                LinkCommand::Put { .. }
-                | LinkCommand::Restart { .. }
+                LinkCommand::Put { .. } => Defines,
+                LinkCommand::Restart { .. }
                 | LinkCommand::Pause { .. }
                 | LinkCommand::Resume { .. }
                 | LinkCommand::ResumeRestored
@@ -204,7 +218,6 @@ impl MetaCommand {
             | Self::CloseQueues { .. }
             | Self::SetDefaultMinInSync { .. }
             | Self::SetReplicationFactor { .. }
-            | Self::PutPolicy { .. }
             | Self::CompleteQueueRestore { .. }
             | Self::CompleteVhostRestore { .. }
             | Self::BeginNextIncarnations { .. }

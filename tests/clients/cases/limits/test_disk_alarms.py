@@ -65,6 +65,29 @@ class DiskAlarms(unittest.TestCase):
             visit(self.members.broker(number % 3), "q")
         self.purge_and_publish(broker, "q")
 
+    def test_an_http_publish_is_rejected_at_once_and_not_stored(self) -> None:
+        broker = self.members.grow_to(1)
+        for queue in "filler", "q":
+            broker.declare("/", queue)
+        fill(broker, "filler")
+        message = {"properties": {}, "routing_key": "q", "payload": "m", "payload_encoding": "string"}
+        with self.assertRaisesRegex(AssertionError, "503.*was not stored.*low on disk"):
+            broker.api("POST", "exchanges", "/", "amq.default", "publish", body=message)
+        self.purge_and_publish(broker, "filler")
+        self.assertEqual(broker.ready("/", "q"), 0)
+
+    def test_consumers_with_long_selectors_stop_no_purge(self) -> None:
+        broker = self.members.grow_to(1)
+        for queue in "filler", "q":
+            broker.declare("/", queue)
+        broker.publish("/", "filler", [BODY] * 170)
+        with contextlib.ExitStack() as connections, self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, "no room for a selector"):
+            for _ in range(60):
+                channel = connections.enter_context(connect(broker, 3)).channel()
+                for _ in range(10):
+                    channel.basic_consume("q", print, arguments={"x-holdfast-selector": f"a='{os.urandom(30_000).hex()}'"})
+        self.purge_and_publish(broker, "filler")
+
     def test_dead_letters_of_a_transient_queue_stop_no_member(self) -> None:
         broker, count = self.members.grow_to(3), 5 * LIMIT_BYTES // len(BODY)
         for queue in "filler", "target":

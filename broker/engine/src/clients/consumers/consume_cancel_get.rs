@@ -12,7 +12,7 @@ use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::adapters::shovel_deduplication::ConsumerMarks;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::session_state::Client;
-use crate::clients::consumers::consumer_rules::rules_of;
+use crate::clients::consumers::consumer_rules::{check_room, rules_of};
 use crate::clients::consumers::{Consumer, ConsumerContext, initial_credit};
 use crate::clients::gate::PermittedQueue;
 use crate::clients::publishers::direct_reply_to::has_direct_replies;
@@ -46,6 +46,7 @@ impl ConsumerContext<'_> {
         let PermittedQueue { queue, group, .. } = gate.queue_of(&call)?;
         let vhost = gate.vhost().to_owned();
         let rules = rules_of(arguments, queue, gate.meta)?;
+        rules.as_deref().map_or(Ok(()), |rules| check_room(rules, group, cluster))?;
         if exclusive && has_single_active_consumer(queue, cluster.metadata()) {
             let text = format!("queue '{}' in vhost '{}' in exclusive use", name.as_str(), vhost);
             return Err(Refusal::new(ReplyCode::AccessRefused, text));

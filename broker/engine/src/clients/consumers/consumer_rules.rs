@@ -1,12 +1,17 @@
 //! Reads and checks the arguments with which a consumer asks for a selector, for JMS groups, or to be exclusive.
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode};
-use holdfast_machines::ids::QueueId;
+use holdfast_journal::SpaceUse;
+use holdfast_machines::DiskEffect;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::queue::ConsumerRules;
 use holdfast_machines::selector::{EXCLUSIVE_ARGUMENT, GROUPS_ARGUMENT, SELECTOR_ARGUMENT, Selector};
 use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::Refusal;
+
+use crate::cluster::Cluster;
+use crate::cluster::disk_owner::{Disks, Room};
 
 fn refusal(text: String) -> Refusal {
     Refusal::new(ReplyCode::PreconditionFailed, text)
@@ -59,4 +64,16 @@ pub(super) fn rules_of(
     };
     let name = meta.queue(queue).map_or("", |info| &info.name);
     Err(refusal(format!("{what} {obstacle} (queue '{name}')")))
+}
+
+/// The queue's replicas store a selector for as long as its consumer lives.
+pub(super) fn check_room(rules: &ConsumerRules, group: RaftGroupId, cluster: &Cluster) -> Result<(), Refusal> {
+    let bytes = rules.content_bytes();
+    if bytes == 0 || Disks(cluster).room_in(group, bytes, SpaceUse::Message) != Room::Lacking {
+        return Ok(());
+    }
+    Err(refusal(format!(
+        "the queue's disks have no room for a selector of {bytes} bytes: use one of at most {}, or free some space",
+        DiskEffect::SMALL_BYTES
+    )))
 }
