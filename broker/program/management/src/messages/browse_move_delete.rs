@@ -353,6 +353,7 @@ impl Queue<'_> {
         let max =
             if let MessageOperation::Move(MoveBody { count: Some(max), .. }) = operation { *max } else { u64::MAX };
         let (mut left, mut together, mut is_first) = (there, 1, true);
+        let mut capacity = TargetCapacity::default();
         loop {
             progress.is_done = left == 0 || progress.gone >= max || operation.missing() == Some(0);
             if progress.is_done || progress.is_refused || Instant::now() >= until {
@@ -380,7 +381,7 @@ impl Queue<'_> {
                 None if batch.bytes > LARGE_BATCH_BYTES => (together / 2).max(1),
                 None => (together * 4).min(TOGETHER),
             };
-            session.settle(self.name, batch, &mut mover, &mut progress).await?;
+            session.settle(self.name, batch, &mut capacity, &mut mover, &mut progress).await?;
             if was_first || taken == 0 || left == 0 {
                 // Others may have taken messages, or returned some to the front of the queue.
                 left = match self.reach(operation).await? {
@@ -498,6 +499,7 @@ impl AmqpSession {
         &mut self,
         source: &str,
         batch: Batch,
+        capacity: &mut TargetCapacity,
         mover: &mut Mover<'_>,
         progress: &mut Progress,
     ) -> Result<(), Refusal> {
@@ -532,9 +534,9 @@ impl AmqpSession {
         let messages = transfers.iter().map(Transfer::without_body).collect();
         let routes = mover.management.ask(manage::MoveRoutes { vhost: mover.vhost.to_owned(), messages }).await?;
         transfers.iter_mut().zip(routes).for_each(|(transfer, route)| transfer.route = route);
-        let mut capacity = TargetCapacity::default();
+        capacity.forget();
         for round in rounds(transfers, |transfer| &transfer.original.groups) {
-            self.move_round(round, &mut capacity, mover, progress).await?;
+            self.move_round(round, capacity, mover, progress).await?;
         }
         Ok(())
     }

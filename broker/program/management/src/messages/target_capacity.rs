@@ -5,7 +5,7 @@
 //! So a move sends only what the queues have said that they take. During an upgrade from a release whose queues do not
 //! refuse moved messages, this is also the only guard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::try_join_all;
 use holdfast_engine::admin::MoveRoute;
@@ -32,16 +32,25 @@ pub(super) enum NextPart {
     Stop(QueueId),
 }
 
-/// What each queue has said that it takes, minus what was sent to it since.
 #[derive(Default)]
-pub(super) struct TargetCapacity(BTreeMap<QueueId, QueueCapacity>);
+pub(super) struct TargetCapacity {
+    /// What each queue has said that it takes, minus what was sent to it since.
+    left: BTreeMap<QueueId, QueueCapacity>,
+    /// These queues are not asked again, because they do not know of the delayed messages that were sent to them.
+    behind_delay: BTreeSet<QueueId>,
+}
 
 impl TargetCapacity {
+    /// The queues are asked again before they get more.
+    pub(super) fn forget(&mut self) {
+        self.left.retain(|queue, _| self.behind_delay.contains(queue));
+    }
+
     /// All earlier parts must have been stored or refused.
     pub(super) async fn next_part(&mut self, demands: &[Demand], management: &Management) -> Result<NextPart, Refusal> {
-        // Consumers may have made space meanwhile. But a queue's response would leave out what is still delayed.
-        if demands.first().is_some_and(|first| !first.route.is_delayed && self.full_for(first).is_some()) {
-            self.0.clear();
+        // Consumers may have made space meanwhile.
+        if demands.first().is_some_and(|first| self.full_for(first).is_some()) {
+            self.forget();
         }
         for (fitting, demand) in demands.iter().enumerate() {
             self.ask_unknown(&demand.route.limited, management).await?;
@@ -56,19 +65,20 @@ impl TargetCapacity {
     }
 
     async fn ask_unknown(&mut self, queues: &[QueueId], management: &Management) -> Result<(), Refusal> {
-        let unknown: Vec<QueueId> = queues.iter().copied().filter(|queue| !self.0.contains_key(queue)).collect();
+        let unknown: Vec<QueueId> = queues.iter().copied().filter(|queue| !self.left.contains_key(queue)).collect();
         let requests: Vec<_> = unknown.iter().map(|&queue| management.ask(manage::Capacity { queue })).collect();
-        self.0.extend(unknown.into_iter().zip(try_join_all(requests).await?));
+        self.left.extend(unknown.into_iter().zip(try_join_all(requests).await?));
         Ok(())
     }
 
     fn full_for(&self, Demand { route, body_bytes }: &Demand) -> Option<QueueId> {
-        route.limited.iter().copied().find(|queue| self.0.get(queue).is_some_and(|left| !left.fits(*body_bytes)))
+        route.limited.iter().copied().find(|queue| self.left.get(queue).is_some_and(|left| !left.fits(*body_bytes)))
     }
 
     fn reserve(&mut self, Demand { route, body_bytes }: &Demand) {
+        self.behind_delay.extend(route.limited.iter().filter(|_| route.is_delayed));
         for queue in &route.limited {
-            if let Some(left) = self.0.get_mut(queue) {
+            if let Some(left) = self.left.get_mut(queue) {
                 left.messages = left.messages.saturating_sub(1);
                 left.bytes = left.bytes.saturating_sub(*body_bytes);
             }
