@@ -217,6 +217,9 @@ impl MachineVersion {
     pub const SPACE_REPORTS: MachineVersion = MachineVersion(14);
     /// Adds [`crate::queue::QueueCommand::PurgeWithDeadLetters`].
     pub const PURGED_DEAD_LETTERS: MachineVersion = MachineVersion(14);
+    /// Members report their findings, and coordinators tell all replicas of a partition when its groups committed.
+    /// Adds [`crate::queue::Outcome::Decline`].
+    pub const FINDINGS: MachineVersion = MachineVersion(14);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(14);
 }

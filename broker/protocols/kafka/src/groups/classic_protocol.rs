@@ -67,6 +67,7 @@ structures! {
         answers: Vec<CoordinatorResponse>,
         /// Whether the group's record must be stored again.
         has_changed: bool,
+        last_joined: super::Joiner,
     }
 
     Member {
@@ -272,6 +273,7 @@ impl Classic {
     /// Each new member extends the first delay, but never beyond the time limit of the phase.
     fn add(&mut self, id: String, member: Member, now_ms: u64) {
         let was_empty = self.members.is_empty();
+        self.last_joined = super::Joiner { client: member.client.clone(), host: member.host.clone() };
         self.members.insert(id, member);
         self.begin_rebalance(now_ms);
         if let Some(Rebalance::Joining { not_before_ms, .. }) = &mut self.rebalance

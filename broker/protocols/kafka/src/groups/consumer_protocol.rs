@@ -44,6 +44,7 @@ structures! {
         needs_targets: bool,
         /// Whether the group's record must be stored again.
         has_changed: bool,
+        last_joined: super::Joiner,
     }
 
     /// What assignors need of a topic. It changes when the topic grows, or is deleted and created again.
@@ -265,6 +266,9 @@ impl Consumers {
             || metadata.assignor != member.metadata.assignor
             || metadata.names().any(is_outdated);
         self.has_changed |= metadata != member.metadata;
+        if request.epoch == JOINS {
+            self.last_joined = super::Joiner { client: metadata.client.clone(), host: metadata.host.clone() };
+        }
         (member.metadata, member.seen_ms) = (metadata, around.now_ms);
         self.compute_targets(around);
         let assignment_changed = self.reconcile(&id, around.now_ms);

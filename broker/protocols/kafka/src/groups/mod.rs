@@ -15,7 +15,7 @@
 //! | `classic_protocol` | members of the classic protocol, whose subscriptions and assignments are opaque |
 //! | `consumer_protocol`, `assignors` | members of the consumer protocol (KIP-848), and their partitions |
 //! | `offset_requests` | commits, fetches and deletes offsets |
-//! | `describe` | lists and describes groups |
+//! | `describe`, `rebalance_counts` | lists and describes groups; how often they rebalance |
 //! | `transactions` | transactional producers, whose offsets are stored in one write with their decisions |
 
 mod assignors;
@@ -29,6 +29,7 @@ mod memory_budget;
 mod offset_requests;
 mod offset_table;
 mod offsets_from_backup;
+mod rebalance_counts;
 mod regex_subscriptions;
 mod stored_records;
 mod transactions;
@@ -50,6 +51,7 @@ use memory_budget::Charge;
 pub use memory_budget::{BudgetKind, GroupBudget, GroupBudgets, Shortage};
 pub use offset_requests::Position;
 pub use offsets_from_backup::restored_record;
+pub use rebalance_counts::{Joiner, Rebalances};
 pub use regex_subscriptions::PatternMatcher;
 pub use transactions::{Enlisted, Marker, Verdict, Verification, commits_by_stream, committed_transactions};
 

@@ -35,6 +35,8 @@ pub struct Position<'a> {
     pub members: usize,
     pub stream: QueueId,
     pub offset: u64,
+    /// By the wall clock.
+    pub committed_ms: u64,
 }
 
 pub(super) fn stream_of(partition: &Partition, around: &CoordinatorContext<'_>) -> Option<u64> {
@@ -94,7 +96,13 @@ impl Coordinator {
         groups.into_iter().flat_map(|(id, group)| {
             group.offsets.values().filter_map(|it| {
                 let offset = it.offset.try_into().ok()?;
-                Some(Position { group: id, members: group.members(), stream: QueueId(it.stream), offset })
+                Some(Position {
+                    group: id,
+                    members: group.members(),
+                    stream: QueueId(it.stream),
+                    offset,
+                    committed_ms: it.committed_ms,
+                })
             })
         })
     }

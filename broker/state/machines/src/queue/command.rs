@@ -568,6 +568,8 @@ pub enum Outcome {
     Release,
     /// As `Requeue` or `Release`. If `until_ms` is in the future, it takes the place of a retry's delay.
     Delay { until_ms: u64, has_failed: bool },
+    /// As `Return`, but a client has seen the message, so it may be in a loop. Needs [`MachineVersion::FINDINGS`].
+    Decline,
 }
 
 codec_enum!(Outcome, "outcome" {
@@ -577,6 +579,7 @@ codec_enum!(Outcome, "outcome" {
     3 => Return,
     4 => Release,
     5 => Delay { until_ms, has_failed },
+    6 => Decline,
 });
 
 /// The part of a queue's declaration and policy that its machine needs.

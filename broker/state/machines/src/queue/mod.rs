@@ -47,6 +47,7 @@ mod state;
 mod stream;
 mod ttl;
 mod unacked_listing;
+mod warning_signs;
 
 pub use assignment::{Assignment, ConsumerRules, MessageSource, Plan, Planner, Progress};
 pub use browsing::{Bookmark, WantedPage};
@@ -63,7 +64,6 @@ pub use repacking::{LiveScan, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};
 pub use restore_after_failover::{LostBatch, LostRecord};
 pub use restored_dead_letters::{DeadLetterNumbering, RestoredDeadLetter};
 pub use shovel_federation_dedup::{IDS_KEPT_MS, MAX_IDS, Provenance};
-pub use stream::UsedOffsets;
 pub(crate) use stream::jump_target_in;
 pub use stream::{
     BatchHeader, BatchSender, Cleaned, ClosedChunk, MAX_NAMES, NamedConsumer, Pack, Packer, Payload, Producers,
@@ -71,4 +71,6 @@ pub use stream::{
     UseTime, filter_value, stored_size,
 };
 pub use stream::{Decision, HiddenBatches, OpenTransaction, ProducerState, TransactionId, TransactionalSender};
+pub use stream::{Overtaken, UsedOffsets};
 pub use unacked_listing::{UnackedMessage, UnackedPage, UnackedPlace};
+pub use warning_signs::{DropCounts, Holder, LimitUse, ReturnStreak};

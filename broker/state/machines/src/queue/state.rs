@@ -18,6 +18,7 @@ use super::ready_messages::ReadyMessages;
 use super::restore_after_failover::LostPositions;
 use super::shovel_federation_dedup::ForwardedIds;
 use super::stream::Stream;
+use super::warning_signs::WarningSigns;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::{ConsumerId, MessageRef, QueueId, RaftGroupId};
 use crate::{impossible, invariant, planted_bug};
@@ -63,6 +64,8 @@ pub(super) struct Queue {
     pub(super) activity: Activity,
     /// Not in snapshots.
     pub(super) usage: Usage,
+    /// Not in snapshots. Most queues never have any.
+    pub(super) signs: Option<Box<WarningSigns>>,
     /// Derived: the deadline under which `QueueMachine::deadlines` lists this queue; 0 = it is not listed.
     pub(super) noted_deadline_ms: u64,
     /// Derived from `consumers`: number of consumers that were not cancelled, and how many of these are exclusive.
@@ -129,6 +132,7 @@ impl Queue {
             groups: None,
             activity: Activity::default(),
             usage: Usage::default(),
+            signs: None,
             noted_deadline_ms: 0,
             active: 0,
             exclusive: 0,
@@ -220,14 +224,18 @@ impl Queue {
                         departed.gone.push(message.at.index);
                     }
                     Outcome::Reject => self.give_up(message, DeathReason::Rejected, departed),
-                    Outcome::Requeue => self.put_back(message, ClientReturn::FAILED, now_ms, departed),
-                    Outcome::Release => self.put_back(message, ClientReturn::RELEASED, now_ms, departed),
+                    Outcome::Requeue => self.put_back(message, id, ClientReturn::FAILED, now_ms, departed),
+                    Outcome::Release => self.put_back(message, id, ClientReturn::RELEASED, now_ms, departed),
                     Outcome::Delay { until_ms, has_failed } => {
-                        self.put_back(message, ClientReturn { has_failed, until_ms }, now_ms, departed)
+                        self.put_back(message, id, ClientReturn { has_failed, until_ms }, now_ms, departed)
                     }
                     // Later messages may already have been delivered, so the next consumer gets this one out of order
                     // and marked as redelivered.
                     Outcome::Return => self.ready.put_back(MessageRecord { redelivered: true, ..message }),
+                    Outcome::Decline => {
+                        self.count_return(&message, *id, now_ms);
+                        self.ready.put_back(MessageRecord { redelivered: true, ..message })
+                    }
                 }
                 self.ready.settled(&message, taker);
             }
@@ -251,7 +259,14 @@ impl Queue {
     }
 
     /// Returns a message to its place, or dead-letters or drops it if it has exceeded the delivery limit.
-    fn put_back(&mut self, mut message: MessageRecord, how: ClientReturn, now_ms: u64, departed: &mut RemovedMessages) {
+    fn put_back(
+        &mut self,
+        mut message: MessageRecord,
+        by: &ConsumerId,
+        how: ClientReturn,
+        now_ms: u64,
+        departed: &mut RemovedMessages,
+    ) {
         match how.has_failed {
             true => message.returns = message.returns.saturating_add(1),
             false => message.releases = message.releases.saturating_add(1),
@@ -263,7 +278,12 @@ impl Queue {
                 self.give_up(message, DeathReason::DeliveryLimit, departed)
             }
             _ => {
-                self.ready.put_back(MessageRecord { ready_ms: self.delayed_until_ms(&message, how, now_ms), ..message })
+                let ready_ms = self.delayed_until_ms(&message, how, now_ms);
+                // Retries with a backoff are intended.
+                if ready_ms == 0 {
+                    self.count_return(&message, *by, now_ms);
+                }
+                self.ready.put_back(MessageRecord { ready_ms, ..message })
             }
         }
     }
@@ -284,7 +304,10 @@ impl Queue {
     pub(super) fn give_up(&mut self, message: MessageRecord, reason: DeathReason, departed: &mut RemovedMessages) {
         match self.settings.dead_letters {
             true => departed.dead.push(DeadMessage { message, reason }),
-            false => departed.gone.push(message.at.index),
+            false => {
+                self.count_drop(reason);
+                departed.gone.push(message.at.index);
+            }
         }
         planted_bug!(RejectedStillKnown if reason == DeathReason::Rejected => return);
         planted_bug!(ExpiredStillKnown if reason == DeathReason::Expired => return);

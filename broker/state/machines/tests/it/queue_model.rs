@@ -167,7 +167,7 @@ impl Model {
                     }
                     match outcome {
                         Outcome::Requeue => returns.count(),
-                        Outcome::Return | Outcome::Release => returns.any = true,
+                        Outcome::Return | Outcome::Release | Outcome::Decline => returns.any = true,
                         Outcome::Delay { .. } => unreachable!("this model has no time"),
                         Outcome::Ack | Outcome::Reject => {}
                     }
@@ -175,7 +175,9 @@ impl Model {
                         Outcome::Ack => MessageState::Gone,
                         Outcome::Reject => given_up(self.settings),
                         Outcome::Requeue => returned(self.settings, *returns),
-                        Outcome::Return | Outcome::Release | Outcome::Delay { .. } => MessageState::Ready,
+                        Outcome::Return | Outcome::Release | Outcome::Decline | Outcome::Delay { .. } => {
+                            MessageState::Ready
+                        }
                     };
                 }
             }
@@ -278,6 +280,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Outcome::Reject),
         1 => Just(Outcome::Return),
         1 => Just(Outcome::Release),
+        1 => Just(Outcome::Decline),
     ];
     prop_oneof![
         12 => (1..6u8).prop_map(Step::Publish),

@@ -11,7 +11,7 @@
 //! | `offset_lookup` | from an offset or a time to the payloads; the summary |
 //! | `bloom_filter` | the filter values of messages, and what a chunk knows of them |
 //! | `merge_small_entries` | replaces the many small payloads of a chunk by one |
-//! | `retention` | drops chunks by age, by size and on request |
+//! | `retention`, `overtaken_readers` | drops chunks by age, by size and on request; what readers have missed |
 //! | `offset_jump_after_recovery` | the jump of offsets, and lost payloads |
 //! | `in_place_restore` | copies a stream into a running cluster |
 //! | `named_consumers` | named consumers: their stored offsets, and which one is active |
@@ -37,6 +37,7 @@ mod messages_in_log;
 mod named_consumers;
 mod offset_jump_after_recovery;
 mod offset_lookup;
+mod overtaken_readers;
 mod producer_state;
 mod read_committed_end;
 mod record_batch;
@@ -56,6 +57,7 @@ pub use named_consumers::{MAX_NAMES, NamedConsumer};
 pub use offset_jump_after_recovery::UsedOffsets;
 pub(crate) use offset_jump_after_recovery::jump_target_in;
 pub use offset_lookup::{StreamStart, StreamSummary};
+pub use overtaken_readers::Overtaken;
 pub use producer_state::UseTime;
 pub use record_batch::{BatchHeader, RECORD_TIMESTAMP};
 pub use state::Stream;

@@ -77,7 +77,7 @@ impl Stream {
         self.last_committed().first
     }
 
-    fn committed_end(&self) -> u64 {
+    pub(super) fn committed_end(&self) -> u64 {
         if self.tail.committed.is_some() || !self.has_had_transactions() {
             return self.last_committed().end;
         }

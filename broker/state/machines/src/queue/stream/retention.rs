@@ -76,6 +76,7 @@ impl Stream {
                 self.payloads.first().is_some_and(|payload| payload.first == chunk.first),
                 "the first chunk begins with the first payload"
             );
+            self.record_removed(chunk.first..chunk.end(), self.committed_end());
             gone.extend((0..chunk.payloads).filter_map(|_| self.payloads.pop_first()).map(|payload| payload.index));
             *may_move = may_move.saturating_sub(chunk.payloads as usize);
             self.bytes -= u64::from(chunk.bytes);

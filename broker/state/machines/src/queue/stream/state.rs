@@ -5,6 +5,7 @@ use super::compaction::Cleaned;
 use super::idempotent_producers::Producers;
 use super::messages_in_log::{Payload, crc_with, stored_size};
 use super::named_consumers::NamedConsumers;
+use super::overtaken_readers::Removed;
 use super::read_committed_end::Tail;
 use super::transactions::Transactions;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_struct};
@@ -52,6 +53,8 @@ pub struct Stream {
     pub(super) bytes: u64,
     /// Derived: the first offsets of the closed chunks that are worth packing.
     pub(super) loose: BTreeSet<u64>,
+    /// Not in snapshots.
+    pub(super) removed: Option<Box<Removed>>,
     /// Not in snapshots: a buffer for checksums.
     head: Vec<u8>,
     /// Not in snapshots: the position in the current entry at which the last payload can continue.
@@ -97,6 +100,7 @@ impl Stream {
             cleaned: Cleaned::default(),
             bytes: 0,
             loose: BTreeSet::new(),
+            removed: None,
             head: Vec::new(),
             next_position: 0,
         }
