@@ -256,6 +256,8 @@ class Pages(ConsoleTest):
         height = self.page.evaluate("document.documentElement.scrollHeight")
         self.assertLessEqual(height, SCREEN["height"])
         self.picture("cluster")
+        self.page.set_viewport_size({"width": 390, "height": 844})
+        expect(full).to_be_in_viewport(ratio=1)
         with_publisher.close()
 
     def test_the_chart_shows_the_first_rates(self) -> None:
@@ -382,7 +384,7 @@ class Pages(ConsoleTest):
         expect(zones.get_by_text(re.compile("^disk .* full$"))).to_have_text(["disk 97 % full"])
         expect(zones).to_contain_text("Publishers wait once only 1 GiB is free. Make room on it, or enlarge it.")
         # These are the disk, the full queue and the dead letters.
-        worst = "3 things need attention The worst: thumbnails full with 50 messages: publishes are rejected"
+        worst = "3 things need attention The worst: thumbnails is full with 50 messages: publishes are rejected"
         expect(self.page.get_by_role("heading", level=1)).to_have_text(worst)
         expect(self.page.get_by_label("Members, links and archive")).to_contain_text("disk 97 % full")
         self.picture("nearly-full")
@@ -443,7 +445,7 @@ class Pages(ConsoleTest):
         zones = self.page.get_by_label("Members by zone")
         expect(zones.get_by_text("is slow to respond")).to_have_count(1)
         expect(zones).to_contain_text(re.compile(r"figures \d+ m?s old"))
-        expect(self.page.get_by_label("Queues that need you")).not_to_contain_text("orders")
+        expect(self.page.get_by_label("Findings")).not_to_contain_text("orders")
         self.picture("slow-member")
         self.go("Queues")
         row = self.row("orders")
@@ -505,7 +507,7 @@ class Queues(ConsoleTest):
         self.addCleanup(cluster.api, "holdfast/queues/%2F/invoices/resume", method="POST")
         self.open_queue("invoices")
         self.do("Pause", "Pause deliveries")
-        expect(self.page.get_by_label("What needs you")).to_contain_text("Paused for")
+        expect(self.page.get_by_label("What needs you")).to_contain_text("It is paused for")
         self.picture("queue-paused")
         self.go("Queues")
         expect(self.row("invoices")).to_contain_text("paused")
@@ -613,26 +615,19 @@ class Queues(ConsoleTest):
 
     def test_a_queue_says_what_is_wrong_with_it(self) -> None:
         self.open_queue("thumbnails")
-        expect(self.page.get_by_label("What needs you")).to_contain_text("Full with 50 messages: publishes are rejected.")
+        expect(self.page.get_by_label("What needs you")).to_contain_text("It is full with 50 messages: publishes are rejected.")
         self.open_queue("orders")
         expect(self.page.get_by_label("Figures")).to_contain_text("ready")
         expect(self.page.get_by_label("What needs you")).to_be_hidden()
 
-    def test_a_queue_without_consumers_needs_attention_after_a_minute(self) -> None:
-        age_ms = 61_000
-
-        def growing(route: Any) -> None:
-            answer = route.fetch()
-            queue = answer.json() | {"messages_ready": 1, "oldest_message_age_ms": age_ms}
-            queue["message_stats"]["publish_details"]["rate"] = 0.2
-            route.fulfill(response=answer, json=queue)
-
-        self.page.route("**/api/queues/%2F/invoices", growing)
-        self.open_queue("invoices")
-        advice = self.page.get_by_label("What needs you")
-        expect(advice).to_contain_text("No consumer, and grows by 0.2/s; 1 message waits.")
-        age_ms = 5_000
-        expect(advice).to_be_hidden()
+    def test_a_limit_of_the_user_makes_a_finding(self) -> None:
+        cluster.api("global-parameters/findings", method="PUT", value=[{"pattern": "^failed$", "max-age-seconds": 0}])
+        with ExitStack() as ending:
+            ending.callback(cluster.api, "global-parameters/findings", method="DELETE")
+            self.open_queue("failed")
+            advice = self.page.get_by_label("What needs you")
+            expect(advice).to_contain_text("It has a message that has waited for")
+        expect(advice).not_to_contain_text("has waited for")
 
     def test_a_queue_says_which_of_its_limits_counts(self) -> None:
         self.addCleanup(cluster.api, "policies/%2F/most", method="DELETE")
@@ -649,9 +644,10 @@ class Queues(ConsoleTest):
         self.open_queue("failed")
         expect(self.page.get_by_label("Figures")).to_contain_text("ready")
         expect(self.page.get_by_label("Ready messages").locator("details")).not_to_have_count(0)
-        expect(self.page.get_by_label("What needs you")).to_be_hidden()
-        release()
         expect(self.page.get_by_label("What needs you")).to_contain_text("dead letters")
+        expect(self.page.get_by_label("Publishers")).not_to_contain_text("It gets the dead letters of")
+        release()
+        expect(self.page.get_by_label("Publishers")).to_contain_text("It gets the dead letters of")
 
     def test_rows_are_marked_until_they_have_the_new_order(self) -> None:
         self.go("Queues")
@@ -1142,7 +1138,7 @@ class Streams(ConsoleTest):
         page = self.page
         self.go("Streams")
         self.do("New stream", "Declare", name="events", age="")
-        expect(page.get_by_label("What needs you")).to_contain_text("Keeps everything, until the disk is full")
+        expect(page.get_by_label("What needs you")).to_contain_text("It keeps everything, until the disk is full")
         connection = cluster.connect("billing-service", 1)
         channel = connection.channel()
         channel.confirm_delivery()
@@ -1268,12 +1264,12 @@ class Failures(ConsoleTest):
         expect(self.page.get_by_text("does not respond", exact=True)).to_be_visible()
         stops = "If zone-2 is lost now, nobody can log in or declare anything, and 5 queues stop"
         expect(self.page.get_by_text(stops)).to_be_visible()
-        expect(self.page.get_by_label("Queues that need you")).to_contain_text("5 queues: 2 of 3 replicas respond. Start dev-2, or replace it.")
+        expect(self.page.get_by_label("Findings")).to_contain_text("dev-2 cannot be reached, with replicas of 5 queues. Start dev-2, or replace it.")
         expect(self.page.get_by_text("Everything goes on without zone-3.")).to_be_visible()
         # These are the member, the full queue and the dead letters.
         expect(self.page.get_by_role("heading", level=1)).to_contain_text("3 things need attention")
         # A queue with a missing copy is also shown with its other problems.
-        expect(self.page.get_by_label("Queues that need you")).to_contain_text("4 dead letters")
+        expect(self.page.get_by_label("Findings")).to_contain_text("4 dead letters")
         self.picture("member-lost")
         self.go("Queues")
         expect(self.row("orders")).to_contain_text("1 replica missing")
@@ -1287,8 +1283,8 @@ class Failures(ConsoleTest):
         own.kill(1)
         headline = "Quorum lost: nobody can publish or log in. Start dev-1 or dev-2."
         expect(self.page.get_by_role("heading", level=1)).to_have_text(headline)
-        stopped = "5 queues: quorum lost, so nobody can publish or consume. Start dev-1 or dev-2."
-        expect(self.page.get_by_label("Queues that need you")).to_contain_text(stopped)
+        stopped = "nobody can publish to 5 queues or consume, since quorum is lost. Start dev-1 or dev-2."
+        expect(self.page.get_by_label("Findings")).to_contain_text(stopped)
         # Without a majority, the page no longer says what the loss of a zone would do.
         expect(self.page.get_by_text("is lost now")).to_have_count(0)
         expect(self.page.get_by_label("Repairs under way")).to_contain_text("None can begin before a majority")

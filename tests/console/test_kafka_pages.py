@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from playwright.sync_api import Locator, Route, expect
+from playwright.sync_api import Locator, expect
 
 import test_console
 from dev_cluster import MARKUP
@@ -189,14 +189,10 @@ class Actions(KafkaTest):
         self.assertNotIn({"name": self.group}, api("holdfast/groups?columns=name"))
 
     def test_a_stopped_group_gives_one_warning(self) -> None:
-        def with_a_short_limit(route: Route) -> None:
-            response = route.fetch()
-            route.fulfill(response=response, body=re.sub(r"TOO_OLD_MS = .*;", "TOO_OLD_MS = 1;", response.text()))
-
         self.fill(12)
-        self.page.route("**/attention.js", with_a_short_limit)
-        self.page.reload()
-        warnings = self.card("Queues that need you").get_by_role("listitem").filter(has_text="behind by")
+        api("global-parameters/findings", method="PUT", value=[{"type": "group", "pattern": f"^{self.group}$", "max-age-seconds": 0}])
+        self.addCleanup(api, "global-parameters/findings", method="DELETE")
+        warnings = self.card("Findings").get_by_role("listitem").filter(has_text="behind by")
         expect(warnings).to_have_text([re.compile(f"^Group {self.group} has no members")])
         self.look("stopped-group")
         self.assertEqual(warnings.count(), 1)

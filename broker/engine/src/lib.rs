@@ -16,6 +16,7 @@
 //! | `shovels` | shovels and federation links: which run here, their connections and status |
 //! | `kafka` | Kafka clients, and the coordinators of their groups |
 //! | `admin` | carries out the requests of the admin API, and makes the reports |
+//! | `findings` | names the queues, groups and clients that are in trouble |
 //! | `api` | the types of the admin API's requests, replies and errors |
 //! | `command_waiters`, `peer_protocol` | who waits for a command to a group; what members tell each other |
 //! | `amqp`, `stats`, `log_subject` | what gateways and leaders know of messages; what reports and log events carry |
@@ -42,6 +43,7 @@ mod clients;
 mod cluster;
 mod command_waiters;
 mod cx;
+mod findings;
 pub mod io;
 mod kafka;
 mod leaders;

@@ -32,6 +32,7 @@ use crate::backup_recovery::in_place_restore::InPlaceRestore;
 use crate::clients::Clients;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::clients::connections::external_or_internal::Caller;
+use crate::clients::connections::hold_reasons;
 use crate::clients::dispatch::resume_throttled_connections::tick_quotas;
 use crate::cluster::member_identity::{Identity, IdentityError, MemberUuid};
 use crate::cluster::membership::configured_compatibility::CompatibilityRecorder;
@@ -45,6 +46,7 @@ use crate::cluster::{Cluster, disk_owner};
 use crate::cx::config::MemberConfig;
 use crate::cx::metrics::Metrics;
 use crate::cx::{Cx, TICK};
+use crate::findings::Findings;
 use crate::io::{ConnId, Input, Output};
 use crate::kafka::Kafka;
 use crate::leaders::Leaders;
@@ -108,6 +110,7 @@ pub struct Member {
     pub(crate) backup_recovery: BackupRecovery,
     pub(crate) shovels: Shovels,
     pub(crate) kafka: Kafka,
+    pub(crate) findings: Findings,
     next_tick: Instant,
     stopping: Option<ShutdownPhase>,
 }
@@ -139,6 +142,7 @@ impl Member {
             backup_recovery: BackupRecovery::of(boot),
             shovels: Shovels::default(),
             kafka: Kafka::default(),
+            findings: Findings::default(),
             next_tick: now,
             stopping: None,
         };
@@ -474,6 +478,7 @@ impl Member {
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
             self.cx.tick_rates();
+            self.tick_findings();
             self.clients.connections.tick_flow(
                 self.clients.commands.retained_bytes(),
                 self.leaders.transient_machine(),
@@ -612,6 +617,9 @@ impl Member {
         self.backup_recovery.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);
         self.clients.connections.count_clients(self.clients.commands.retained_bytes(), &mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
+        for (_, reason) in hold_reasons::all(&self.clients, &self.cluster, self.cx.now) {
+            metrics.held_connections[reason as usize] += 1;
+        }
         self.shovels.count_links(&mut metrics);
         self.count_streams(&mut metrics);
         metrics

@@ -147,6 +147,10 @@ impl Member {
                 self.gather(ReportQuery::MemoryUsage, GatherPurpose::MemoryUsage { request });
                 return Ok(None);
             }
+            ManagementAction::Findings => {
+                self.gather(ReportQuery::Findings, GatherPurpose::Findings { request });
+                return Ok(None);
+            }
             ManagementAction::OwnQueues => {
                 return now(ManagementReply::OwnQueues(self.own_queues()));
             }

@@ -45,7 +45,7 @@ pub mod request_reply_pairs;
 pub(crate) mod requests;
 pub(crate) mod scatter_gather;
 mod storable_password_hashes;
-mod stream_disk_and_lag;
+pub(crate) mod stream_disk_and_lag;
 mod stream_trim_and_offsets;
 mod super_streams_and_topics;
 mod zone_risk_text;
@@ -64,6 +64,8 @@ pub use crate::api::{
     CanaryNeeds, CanaryReadiness, DesiredTopic, MoveRoute, PartitionStream, StreamChange, StreamPage,
     StreamPageMessage, StreamStart, TopicLayout,
 };
+pub use crate::findings::next_steps::close_connection_command;
+pub use crate::findings::settings::{FINDINGS_PARAMETER, FindingSettings, InvalidFindingSettings};
 pub use crate::kafka::KAFKA_GROUP_PREFIX;
 pub use crate::stats::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
@@ -73,6 +75,7 @@ pub use crate::stats::{
     PathDeliveries, PathEnd, ProcessStats, Promotion, QueueUsage, Rate, RepairReport, SHOWN_BYTES, Sample,
     SocketDetails, Superseded, ThreadStats, TlsDetails, Uncommitted, WaitingMessage, ZoneRisk,
 };
+pub use crate::stats::{Finding, FindingClient, FindingKind, FindingObject, FindingSeverity, HoldReason, ObjectType};
 pub use crate::stats::{
     Inspection, InspectionResult, LagSummary, MemoryKind, OwnerMemoryUsage, ProducerStats, QuotaUse, ReaderPosition,
     SessionReport, StreamDiskUsage, Tenant,

@@ -2,7 +2,6 @@
 //!
 //! Members send these reports to each other.
 
-use holdfast_amqp_codec::ShortStr;
 use holdfast_machines::codec::Codec;
 use holdfast_machines::ids::{QueueId, RaftGroupId, SessionId};
 use holdfast_machines::queue::{Meter, QueueMachine, QueueStats};
@@ -19,6 +18,8 @@ use crate::admin::{
 };
 use crate::amqp::convert_arguments_and_errors::arguments_of;
 use crate::clients::connections::connection_info::Endpoint;
+use crate::clients::connections::former_consumers::ClientNames;
+use crate::clients::connections::hold_reasons;
 use crate::clients::connections::session_state::{Channel, Client};
 use crate::clients::consumers::ack_timeouts::AckTimeout;
 use crate::leaders::head_timestamps::Head;
@@ -70,6 +71,14 @@ impl Member {
                     }
                 }
             }
+            ReportQuery::Findings => {
+                for finding in self.findings.of_this_member(&self.cluster) {
+                    next(&mut parts, finding.to_bytes().len());
+                    if let Some(part) = parts.last_mut() {
+                        part.findings.push(finding);
+                    }
+                }
+            }
             ReportQuery::Links => {
                 for link in self.own_links() {
                     next(&mut parts, link.to_bytes().len());
@@ -90,7 +99,7 @@ impl Member {
             ReportQuery::Reach { queue, messages } => {
                 parts[0].reach = self.leaders.reach(*queue, messages, &self.cluster);
             }
-            ReportQuery::Inspect { queue, what } => parts[0].findings = self.inspection_result(*queue, *what),
+            ReportQuery::Inspect { queue, what } => parts[0].inspection = self.inspection_result(*queue, *what),
             ReportQuery::Sessions(sessions) => {
                 parts[0].sessions = sessions.iter().filter_map(|id| Some((*id, self.session_report(*id)?))).collect();
             }
@@ -123,7 +132,7 @@ impl Member {
                 let others = others.filter(|raw| raw.endpoint.caller.is_listed()).map(|raw| {
                     let mut report = endpoint_report(raw.conn.0, &raw.endpoint, self.cx.wall_ms);
                     raw.stats.add_to(&mut report.properties);
-                    report
+                    report.with_hold_reason(hold_reasons::of_kafka(raw, &self.clients.publishers.quotas, self.cx.now))
                 });
                 for report in sessions.map(|(conn, client)| client_report(conn.0, client, only, self)).chain(others) {
                     next(&mut parts, size_of_client(&report));
@@ -151,13 +160,14 @@ impl Member {
     }
 
     fn session_report(&self, id: SessionId) -> Option<SessionReport> {
-        let client = self.clients.connections.client_of(id).filter(|client| client.endpoint.caller.is_listed())?;
-        let own_name = client.session.client_properties().and_then(|properties| properties.get("connection_name"));
+        let connections = &self.clients.connections;
+        let connected = connections.client_of(id).and_then(ClientNames::of);
+        let ClientNames { peer, user, own_name } = connected.or_else(|| connections.former_consumers.names(id))?;
         Some(SessionReport {
             member: self.cluster.member_view().name_or_number(self.cluster.me()),
-            peer: client.endpoint.peer.clone(),
-            user: client.endpoint.identity.name.clone(),
-            own_name: own_name.and_then(|name| Some(ShortStr::truncated(name.as_text()?).to_string())),
+            peer,
+            user,
+            own_name,
         })
     }
 
@@ -183,7 +193,17 @@ impl Member {
         let (led, mut read) = (self.queue_stats(&ReportQuery::Queues), self.readers_for(&ReportQuery::Queues));
         let named = |queue: QueueId, reported, usage, is_only_read| {
             let info = self.cluster.metadata()?.queue(queue)?;
-            Some(OwnQueue { vhost: info.vhost.clone(), name: info.name.clone(), stats: reported, usage, is_only_read })
+            let machine =
+                group_of(self.cluster.metadata()?, queue).and_then(|it| self.leaders.queue_machine(it, &self.cluster));
+            let dropped = machine.map(|machine| machine.dropped(queue)).unwrap_or_default();
+            Some(OwnQueue {
+                vhost: info.vhost.clone(),
+                name: info.name.clone(),
+                stats: reported,
+                usage,
+                dropped,
+                is_only_read,
+            })
         };
         let mut own = Vec::new();
         for (queue, reported, usage) in led {
@@ -363,6 +383,7 @@ fn client_report(conn: u64, client: &Client, only: Option<QueueId>, member: &Mem
         ..endpoint_report(conn, &client.endpoint, now_ms)
     }
     .with_protocol(client.endpoint.protocol)
+    .with_hold_reason(hold_reasons::of_session(client, &member.clients.connections, cluster))
 }
 
 fn endpoint_report(conn: u64, endpoint: &Endpoint, now_ms: u64) -> ClientReport {

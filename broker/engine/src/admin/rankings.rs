@@ -59,7 +59,7 @@ fn top<'a>(count: usize, values: impl IntoIterator<Item = (Name<'a>, u64)>) -> V
 }
 
 /// The broker keeps state in some queues, which nobody consumes.
-fn is_for_consumers(queue: &str) -> bool {
+pub(crate) fn is_for_consumers(queue: &str) -> bool {
     match InternalQueue::named(queue) {
         None | Some(InternalQueue::MqttSession | InternalQueue::ShovelBacklog) => true,
         Some(

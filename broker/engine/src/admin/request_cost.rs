@@ -42,6 +42,7 @@ impl ManagementAction {
             | Self::Acls { vhosts: NameSelector::All, .. }
             | Self::Exchanges { .. }
             | Self::Bindings { .. }
+            | Self::Findings
             | Self::Holdings
             | Self::FreeHoldings { .. }
             | Self::OwnLinks

@@ -163,10 +163,10 @@ pub mod manage {
             ManagementReply::Messages(messages) => messages;
         Unacked { vhost: String, name: String, user: Identity, after: UnackedPlace, count: u16 }
             = (ManagementAction::Inspect { vhost, name, user, what: Inspection::Unacked { after, count } }) -> UnackedPage:
-            ManagementReply::Findings(InspectionResult::Unacked { page }) => page;
+            ManagementReply::Inspection(InspectionResult::Unacked { page }) => page;
         MessageGroups { vhost: String, name: String, user: Identity, count: u16 }
             = (ManagementAction::Inspect { vhost, name, user, what: Inspection::MessageGroups { count } }) -> MessageGroupsReport:
-            ManagementReply::Findings(InspectionResult::MessageGroups { report }) => report;
+            ManagementReply::Inspection(InspectionResult::MessageGroups { report }) => report;
         Sessions { sessions: BTreeSet<SessionId> } -> BTreeMap<SessionId, admin::SessionReport>:
             ManagementReply::Sessions(found) => found;
         ReadStream { vhost: String, name: String, user: Identity, from: admin::StreamStart, count: u64 } -> admin::StreamPage:
@@ -190,6 +190,7 @@ pub mod manage {
         ArchiveStatus -> Option<admin::ArchiveStatus>: ManagementReply::Archive(status) => status.map(|status| *status);
         Links { vhosts: Vhosts } -> Vec<admin::LinkReport>: ManagementReply::Links(links) => links;
         Holdings -> Vec<(String, admin::OwnerMemoryUsage)>: ManagementReply::Holdings(all) => all;
+        Findings -> Vec<admin::Finding>: ManagementReply::Findings(all) => all;
         Quotas -> Vec<admin::QuotaUse>: ManagementReply::Quotas(uses) => uses;
         OwnLinks -> Vec<admin::OwnLink>: ManagementReply::OwnLinks(links) => links;
         LinkParameters { vhosts: Vhosts, only: Option<(Component, String)> } -> Vec<(ParameterName, LinkParameter)>:

@@ -24,15 +24,19 @@ use crate::admin::{
 use crate::api::refused;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::network::peers::Peer;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
+use crate::findings::merge::merged;
 use crate::io::{AdminRequestId, ConnId};
 use crate::leaders::message_peek::Peek;
 use crate::member::Member;
 use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
 use crate::shovels::Shovels;
-use crate::stats::{ConnectionCounts, InspectionResult, LoginReport, OwnerMemoryUsage, ReaderCounts, SessionReport};
+use crate::stats::{
+    ConnectionCounts, Finding, InspectionResult, LoginReport, OwnerMemoryUsage, ReaderCounts, SessionReport,
+};
 
 /// How long a request waits for the reports of other members.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -96,6 +100,9 @@ pub(crate) enum GatherPurpose {
     Inspection {
         request: AdminRequestId,
     },
+    Findings {
+        request: AdminRequestId,
+    },
     Sessions {
         request: AdminRequestId,
     },
@@ -134,6 +141,7 @@ struct PendingGather {
     messages: Vec<WaitingMessage>,
     reach: u64,
     inspection_result: Option<InspectionResult>,
+    findings: Vec<Finding>,
     sessions: BTreeMap<SessionId, SessionReport>,
     single_active: BTreeMap<QueueId, ConsumerId>,
     counters: Vec<(MemberId, MemberCounters)>,
@@ -160,7 +168,8 @@ impl PendingGather {
         self.repairs.extend(part.repairs);
         self.messages.extend(part.messages);
         self.reach += part.reach;
-        self.inspection_result = part.findings;
+        self.inspection_result = part.inspection;
+        self.findings.extend(part.findings);
         self.logins = part.logins;
         self.sessions.extend(part.sessions);
         self.single_active.extend(part.details.single_active);
@@ -201,12 +210,16 @@ impl Member {
         let knows_reports = self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::MANAGEMENT);
         let members = self.cluster.metadata().into_iter().flat_map(|meta| meta.members());
         let others: Vec<MemberId> = members.map(|(member, _)| member).filter(|member| *member != me).collect();
+        let knows_query = |peer: &Peer| query != ReportQuery::Findings || peer.supports >= MachineVersion::FINDINGS;
         let answers = |member: &MemberId| {
-            knows_reports && self.cluster.network.peers.get(*member).is_some_and(|peer| !peer.suspected)
+            knows_reports && self.cluster.network.peers.get(*member).is_some_and(|it| !it.suspected && knows_query(it))
         };
         let (waits_for, silent): (BTreeSet<MemberId>, BTreeSet<MemberId>) = others.into_iter().partition(answers);
         let number = self.ask_for_reports(&query, wanted, waits_for, silent);
-        let parts = self.report(&query);
+        let mut parts = self.report(&query);
+        if query == ReportQuery::Findings {
+            parts[0].findings.extend(self.findings.of_other_members());
+        }
         let now = self.cx.now;
         parts.into_iter().for_each(|part| self.admin.gathers.add(me, number, part, now));
         self.admin.finish_gathers(&mut self.shovels, &mut self.cluster, &mut self.cx);
@@ -238,6 +251,7 @@ impl Member {
             messages: Vec::new(),
             reach: 0,
             inspection_result: None,
+            findings: Vec::new(),
             logins: None,
             sessions: BTreeMap::new(),
             single_active: BTreeMap::new(),
@@ -404,11 +418,16 @@ impl AdminState {
                     continue;
                 }
                 GatherPurpose::Inspection { request } => {
-                    let Some(findings) = gathering.inspection_result else {
+                    let Some(result) = gathering.inspection_result else {
                         cluster.admin_requests.reply(*request, Err(silent_leader()), cx);
                         continue;
                     };
-                    (*request, ManagementReply::Findings(findings))
+                    (*request, ManagementReply::Inspection(result))
+                }
+                GatherPurpose::Findings { request } => {
+                    let is_silent =
+                        |member| gathering.silent.contains(&member) || gathering.waits_for.contains(&member);
+                    (*request, ManagementReply::Findings(merged(gathering.findings, is_silent)))
                 }
                 GatherPurpose::Sessions { request } => (*request, ManagementReply::Sessions(gathering.sessions)),
                 GatherPurpose::Reach { request } => (*request, ManagementReply::Reach(gathering.reach)),

@@ -39,7 +39,7 @@ fn has_no_limit(id: StreamId, stream: &Stream, metadata: Option<&MetaMachine>) -
 
 /// For how long the message at this offset has been in the stream; 0 at the end. A packed message counts from the last
 /// one of its chunk.
-pub(super) fn lag_ms(stream: &Stream, offset: u64, now_ms: u64) -> u64 {
+pub(crate) fn lag_ms(stream: &Stream, offset: u64, now_ms: u64) -> u64 {
     let next = stream.payloads_from(offset).next().filter(|_| stream.lag_from(offset) > 0);
     next.map_or(0, |payload| now_ms.saturating_sub(payload.arrived_ms))
 }

@@ -46,6 +46,8 @@ pub enum ManagementAction {
         only_managed: bool,
     },
     ChangeKafkaAccess(KafkaAccessCommand),
+    /// Asks all members what is in trouble.
+    Findings,
     /// Asks all members who holds what.
     Holdings,
     /// Without a user, for the whole virtual host.
@@ -472,7 +474,9 @@ pub enum ManagementReply {
     OwnQueues(Vec<OwnQueue>),
     Members(MembersReport),
     Messages(Vec<WaitingMessage>),
-    Findings(InspectionResult),
+    Inspection(InspectionResult),
+    /// The worst come first.
+    Findings(Vec<crate::stats::Finding>),
     Sessions(BTreeMap<SessionId, SessionReport>),
     StreamPage(StreamPage),
     /// The result of a [`StreamChange`].
@@ -509,6 +513,7 @@ pub struct OwnQueue {
     pub name: String,
     pub stats: LeaderQueueStats,
     pub usage: QueueUsage,
+    pub dropped: holdfast_machines::queue::DropCounts,
     /// It is a stream that another member leads. Of any stream, `stats` has the consumers and deliveries here.
     pub is_only_read: bool,
 }

@@ -27,7 +27,7 @@ pub(crate) mod dispatch;
 pub(crate) mod gate;
 pub(crate) mod logins;
 pub(crate) mod publishers;
-mod quotas;
+pub(crate) mod quotas;
 pub(crate) mod streams;
 pub(crate) mod topology;
 

@@ -56,6 +56,8 @@ pub struct Metrics {
     pub dead_lettered_delivery_limit: u64,
     pub dead_lettered_expired: u64,
     pub dead_lettered_maxlen: u64,
+    /// Messages that queues led here have dropped for the same reasons, without a dead-letter exchange.
+    pub dropped_by_queues: holdfast_machines::queue::DropCounts,
     /// Dead letters from queues led here that no other queue has stored yet.
     pub dead_letters_waiting: u64,
     /// Of the queues led here.
@@ -124,6 +126,8 @@ pub struct Metrics {
     pub channels_opened: u64,
     /// Client connections that an alarm blocks.
     pub blocked_connections: u64,
+    /// Connections that are slowed or blocked, in the order of [`crate::admin::HoldReason::ALL`].
+    pub held_connections: [u64; crate::stats::HoldReason::ALL.len()],
     /// The memory above which publishers are blocked, in bytes; 0 for no limit.
     pub memory_high_watermark_bytes: u64,
     /// Whether this member uses more memory than [`Self::memory_high_watermark_bytes`].

@@ -43,6 +43,7 @@ use super::request_context::{KafkaShared, RequestContext, User};
 use super::topic_requests::PendingTopicRequest;
 use super::transaction_verification::PendingVerification;
 use crate::clients::Clients;
+use crate::clients::connections::client_activity::count_producer;
 use crate::clients::connections::non_amqp_connections::{RawConnectionEvent, enter_turn, leave_turn};
 use crate::cluster::disk_owner::Disks;
 use crate::io::kafka_background_jobs::{ClientJob, Job, KafkaJob, Work};
@@ -505,6 +506,7 @@ impl Connection {
         }
         match request {
             Request::InitProducerId(_) if groups_of(&request).is_none() => {
+                count_producer(context.conn, &header.client, &mut context.clients.connections);
                 State::Ready(Response::InitProducerId(producer_id(context.cx.rng.next_u64())).into())
             }
             Request::Produce(request) => {

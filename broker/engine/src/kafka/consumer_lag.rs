@@ -1,5 +1,5 @@
 //! Tracks the lag of Kafka consumer groups: the group coordinator reports their committed offsets to each partition's
-//! leader.
+//! replicas.
 //!
 //! The reports are not replicated. The leader lists the groups beside the stream's named consumers.
 
@@ -9,6 +9,7 @@ use holdfast_kafka::groups::Coordinator;
 use holdfast_machines::ids::{ConsumerId, MemberId, QueueId, RaftGroupId};
 use holdfast_machines::queue::{MAX_NAMES, NamedConsumer, Stream};
 use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::pending_queries::leader_of;
 use crate::cluster::Cluster;
@@ -26,7 +27,17 @@ const KEPT_FOR: Duration = Duration::from_secs(12);
 
 struct Report {
     positions: Positions,
+    committed_ms: BTreeMap<String, u64>,
     until: Instant,
+}
+
+/// Where a group is in one partition.
+pub(crate) struct GroupPosition<'a> {
+    pub(crate) group: &'a str,
+    pub(crate) offset: u64,
+    pub(crate) has_members: bool,
+    /// When the group last committed, by the wall clock; 0 if that is not known.
+    pub(crate) committed_ms: u64,
 }
 
 /// The last report of each coordinator.
@@ -34,23 +45,55 @@ struct Report {
 pub(crate) struct ConsumerGroupLags(BTreeMap<RaftGroupId, Report>);
 
 pub(super) fn report(of: RaftGroupId, coordinator: &Coordinator, cluster: &mut Cluster, cx: &mut Cx) {
-    let mut reports: BTreeMap<MemberId, Positions> = BTreeMap::new();
+    let Some(meta) = cluster.metadata() else { return };
+    let is_dated = meta.version() >= MachineVersion::FINDINGS;
+    let mut reports: BTreeMap<MemberId, (Positions, BTreeMap<String, u64>)> = BTreeMap::new();
     for it in coordinator.positions() {
-        let Some(leader) = cluster.metadata().and_then(|meta| leader_of(group_of(meta, it.stream)?, cluster)) else {
-            continue;
-        };
-        let position =
-            ConsumerGroupPosition { group: it.group.to_owned(), offset: it.offset, has_members: it.members > 0 };
-        reports.entry(leader.member).or_default().entry(it.stream).or_default().push(position);
+        let Some(group) = group_of(meta, it.stream) else { continue };
+        let leader = leader_of(group, cluster).map(|leader| leader.member);
+        let replicas = meta.group(group).into_iter().flat_map(|info| &info.voters).map(|replica| replica.member);
+        let is_told = |member: MemberId| member == cluster.me() || cluster.member_view().hears(member);
+        let followers = replicas.filter(|member| is_dated && Some(*member) != leader && is_told(*member));
+        for member in leader.into_iter().chain(followers) {
+            let (positions, committed_ms) = reports.entry(member).or_default();
+            let position =
+                ConsumerGroupPosition { group: it.group.to_owned(), offset: it.offset, has_members: it.members > 0 };
+            positions.entry(it.stream).or_default().push(position);
+            let last_ms = committed_ms.entry(it.group.to_owned()).or_default();
+            *last_ms = it.committed_ms.max(*last_ms);
+        }
     }
-    for (member, positions) in reports {
-        cluster.network.send_or_take(member, PeerMessage::Kafka(KafkaMessage::Positions { of, positions }.into()), cx);
+    for (member, (positions, committed_ms)) in reports {
+        let message = match is_dated {
+            true => KafkaMessage::DatedPositions { of, positions, committed_ms },
+            false => KafkaMessage::Positions { of, positions },
+        };
+        cluster.network.send_or_take(member, PeerMessage::Kafka(message.into()), cx);
     }
 }
 
 impl ConsumerGroupLags {
-    pub(super) fn reported(&mut self, of: RaftGroupId, positions: Positions, now: Instant) {
-        self.0.insert(of, Report { positions, until: now + KEPT_FOR });
+    pub(super) fn reported(
+        &mut self,
+        of: RaftGroupId,
+        positions: Positions,
+        committed_ms: BTreeMap<String, u64>,
+        now: Instant,
+    ) {
+        self.0.insert(of, Report { positions, committed_ms, until: now + KEPT_FOR });
+    }
+
+    /// The groups of a partition with a replica here.
+    pub(crate) fn groups_of(&self, queue: QueueId) -> impl Iterator<Item = GroupPosition<'_>> {
+        let positions = self.0.values().flat_map(move |report| {
+            report.positions.get(&queue).into_iter().flatten().map(|it| GroupPosition {
+                group: &it.group,
+                offset: it.offset,
+                has_members: it.has_members,
+                committed_ms: report.committed_ms.get(&it.group).copied().unwrap_or(0),
+            })
+        });
+        positions.take(MAX_NAMES)
     }
 
     pub(super) fn tick(&mut self, now: Instant) {
@@ -59,9 +102,7 @@ impl ConsumerGroupLags {
 
     /// The named consumers of a stream that is led here, and then its groups.
     pub(crate) fn consumers_of(&self, queue: QueueId, stream: &Stream) -> impl Iterator<Item = NamedConsumer> {
-        let positions =
-            self.0.values().filter_map(move |report| report.positions.get(&queue)).flatten().take(MAX_NAMES);
-        let groups = positions.map(|it| NamedConsumer {
+        let groups = self.groups_of(queue).map(|it| NamedConsumer {
             name: format!("{PREFIX}{}", it.group),
             offset: it.offset,
             lag: stream.lag_from(it.offset),

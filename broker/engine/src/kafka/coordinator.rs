@@ -172,6 +172,11 @@ impl CoordinatorRunner {
         self.inbox.accounts.total()
     }
 
+    pub(super) fn rebalances(&self) -> impl Iterator<Item = (&str, holdfast_kafka::groups::Rebalances<'_>)> {
+        let running = if let Stage::Running(coordinator) = &self.stage { Some(coordinator) } else { None };
+        running.into_iter().flat_map(|coordinator| coordinator.rebalances()).map(|it| (&*self.vhost, it))
+    }
+
     pub(super) fn shares(&self) -> Vec<Share> {
         let Stage::Running(coordinator) = &self.stage else { return Vec::new() };
         let of = |part, kept| {

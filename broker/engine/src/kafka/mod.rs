@@ -86,7 +86,7 @@ use crate::io::listener_settings::ListenerClient;
 use crate::peer_protocol::kafka::{KafkaMessage, KafkaQuery, QueryRequest, QueryResponse};
 use connection::Connection;
 pub use consumer_lag::PREFIX as KAFKA_GROUP_PREFIX;
-pub(crate) use consumer_lag::stored_name;
+pub(crate) use consumer_lag::{GroupPosition, stored_name};
 pub(crate) use coordinator_forwarding::consumer_groups_queue;
 use in_flight_commands::{CompletedCommand, Sender};
 use peer_query_handler::Requester;
@@ -222,12 +222,20 @@ impl Kafka {
             KafkaMessage::Answer { number, response: finding } => {
                 self.touched.extend(self.shared.queries.record_response(number, finding))
             }
-            KafkaMessage::Positions { of, positions } => self.lags.reported(of, positions, cx.now),
+            KafkaMessage::Positions { of, positions } => self.lags.reported(of, positions, BTreeMap::new(), cx.now),
+            KafkaMessage::DatedPositions { of, positions, committed_ms } => {
+                self.lags.reported(of, positions, committed_ms, cx.now)
+            }
             KafkaMessage::Usage { report } => self.shared.usage.reported(from, report, cx.now),
             KafkaMessage::Free { kept, vhost, user } => self.free_here(kept, &vhost, user.as_deref(), cluster, cx),
             KafkaMessage::StillOpen { of, open } => self.responder.still_open(of, open),
             KafkaMessage::Rejected { of, producer } => producer_expiry::keep(producer, of, clients, cluster, cx),
         }
+    }
+
+    /// Of the groups that are coordinated here, each with its virtual host.
+    pub(crate) fn rebalances(&self) -> impl Iterator<Item = (&str, holdfast_kafka::groups::Rebalances<'_>)> {
+        self.responder.rebalances()
     }
 
     /// Called when messages to or from a member may have been lost.

@@ -25,10 +25,11 @@ use super::limit_warnings::Warning;
 use super::request_context::RequestContext;
 use super::transaction_verification::transaction_of;
 use crate::clients::commands::min_in_sync_replicas::PublishTarget;
+use crate::clients::connections::hold_reasons;
 use crate::cluster::disk_alarm_scope::{Destination, alarm_for};
 use crate::cluster::disk_owner::{Disks, Room};
 use crate::peer_protocol::stream_reads::StreamId;
-use crate::stats::ClientProtocol;
+use crate::stats::{ClientProtocol, HoldReason};
 
 /// Clients that ask for no acknowledgement of replicas may send a timeout of 0.
 const MIN_TIMEOUT_MS: i32 = 1_000;
@@ -114,13 +115,14 @@ pub(super) fn produce(
         append_time::mark(&mut message);
     }
     if let Some(alarm) = alarm_for(&context.user.vhost, Destination::Queue(stream.queue), context.cluster) {
-        return Err(Code::NOT_ENOUGH_REPLICAS.because(format!("the cluster has an alarm: {alarm}")));
+        let reason = hold_reasons::of_alarm(&context.user.vhost, context.cluster);
+        return Err(context.hold(reason, format!("the cluster has an alarm: {alarm}")));
     }
     if Disks(context.cluster).room_in(stream.group, bytes as u64, SpaceUse::Message) == Room::Lacking {
-        return Err(Code::NOT_ENOUGH_REPLICAS.because("a disk of the partition has too little free space"));
+        return Err(context.hold(HoldReason::DiskSpace, "a disk of the partition has too little free space".into()));
     }
     if let Some(why) = context.clients.publishers.quotas.rejection(&context.user.vhost, context.cx) {
-        return Err(Code::NOT_ENOUGH_REPLICAS.because(why));
+        return Err(context.hold(HoldReason::StorageQuota, why));
     }
     let command = match (sender, transaction) {
         (Some(sender), Some(number)) => QueueCommand::ProduceIn {

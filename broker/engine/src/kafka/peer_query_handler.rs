@@ -146,6 +146,10 @@ impl LeaderResponder {
         self.coordinators.values().flat_map(CoordinatorRunner::shares)
     }
 
+    pub(super) fn rebalances(&self) -> impl Iterator<Item = (&str, holdfast_kafka::groups::Rebalances<'_>)> {
+        self.coordinators.values().flat_map(CoordinatorRunner::rebalances)
+    }
+
     pub(super) fn free(
         &mut self,
         part: BudgetKind,

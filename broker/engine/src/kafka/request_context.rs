@@ -74,6 +74,14 @@ pub(super) struct RequestContext<'a> {
 }
 
 impl RequestContext<'_> {
+    /// The error after which a producer retries, until there is capacity again.
+    pub(super) fn hold(&mut self, reason: crate::stats::HoldReason, why: String) -> holdfast_kafka::Failure {
+        if let Some(stats) = self.clients.connections.raw.stats_mut(self.conn) {
+            stats.last_rejection = Some((reason, self.cx.now));
+        }
+        Code::NOT_ENOUGH_REPLICAS.because(why)
+    }
+
     /// `None` without metadata.
     pub(super) fn viewing<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> Option<T> {
         let (meta, vhost) = (self.cluster.metadata()?, &*self.user.vhost);

@@ -19,6 +19,7 @@ impl Member {
         if group == RaftGroupId::META {
             self.metadata_applied(index, leading, effects);
         } else {
+            self.findings.group_applied(group);
             self.shovels.group_applied(group);
             self.clients.streams.group_applied(group);
             self.leaders.stream_ends.group_applied(group);

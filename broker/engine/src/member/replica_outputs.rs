@@ -65,7 +65,7 @@ impl Member {
             HostOutput::Applied { group, index, leading, effects, .. } => self.applied(group, index, leading, effects),
             HostOutput::LeaderChanged { group, term, me_leading, .. } => self.leader_changed(group, term, me_leading),
             HostOutput::SnapshotInstalled { group: RaftGroupId::META, .. } => self.compare_with_metadata(),
-            HostOutput::SnapshotInstalled { .. } => {}
+            HostOutput::SnapshotInstalled { group, .. } => self.findings.group_applied(group),
             HostOutput::MembershipChanged { group, .. } => {
                 self.placement.membership_changed(group, &mut self.cluster, &self.cx)
             }

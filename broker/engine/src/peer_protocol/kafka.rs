@@ -29,6 +29,13 @@ pub(crate) enum KafkaMessage {
         of: RaftGroupId,
         positions: Positions,
     },
+    /// Instead of `Positions`, to all replicas of the partitions. Needs [`holdfast_machines::MachineVersion::FINDINGS`].
+    DatedPositions {
+        of: RaftGroupId,
+        positions: Positions,
+        /// When each of these groups last committed, by the wall clock.
+        committed_ms: BTreeMap<String, u64>,
+    },
     /// To all. This message and the next need [`holdfast_machines::MachineVersion::OWNED_GROUPS`].
     Usage {
         report: UsageReport,
@@ -214,6 +221,7 @@ codec_enum!(KafkaMessage, "Kafka message" {
     5 => Free { kept, vhost, user },
     6 => Rejected { of, producer },
     7 => StillOpen { of, open },
+    8 => DatedPositions { of, positions, committed_ms },
 });
 codec_enum!(KafkaStateKind, "kind of Kafka state" { 1 => Producers, 2 => Offsets, 3 => Members });
 codec_enum!(KafkaQuery, "Kafka question" {

@@ -10,6 +10,7 @@
 //! | `backup_barrier`, `surviving_replica_report` | the messages about a backup's barrier; the reports for the recovery of queues |
 //! | `dead_letter_backpressure` | the request for capacity in a full queue; how many letters are on their way |
 //! | `stats_reports`, `shovel_status` | the questions and reports for the management API; those about shovels and federation |
+//! | `findings` | the encoding of findings |
 //! | `queue_browsing` | pages of messages for clients that browse a queue |
 //! | `queue_counts` | the counts for a `queue.declare`, without a log entry |
 //! | `stream_reads` | what the gateways of readers ask the leader and the replicas of a stream |
@@ -26,6 +27,7 @@ pub(crate) mod archive_shipping;
 pub(crate) mod archive_status;
 pub(crate) mod backup_barrier;
 pub(crate) mod dead_letter_backpressure;
+mod findings;
 pub(crate) mod health_samples;
 pub(crate) mod kafka;
 pub(crate) mod payload_references;

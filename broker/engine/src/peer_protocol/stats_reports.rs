@@ -9,9 +9,9 @@ use holdfast_machines::ids::{ConsumerId, MessageRef, QueueId, SessionId};
 use crate::stats::{
     CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails,
     ClientProtocol, ClientReport, ConnectionCounts, ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeStats,
-    Growth, Inspection, InspectionResult, LeaderQueueStats, LoginCounts, LoginReport, MemberCounters, MemberResources,
-    MemberStats, MessagePaths, OwnLink, OwnerMemoryUsage, PathDeliveries, PathEnd, PerProtocol, ProcessStats,
-    QueueUsage, Rate, ReaderCounts, ReaderPosition, RepairReport, Sample, SessionReport, SocketDetails,
+    Finding, Growth, Inspection, InspectionResult, LeaderQueueStats, LoginCounts, LoginReport, MemberCounters,
+    MemberResources, MemberStats, MessagePaths, OwnLink, OwnerMemoryUsage, PathDeliveries, PathEnd, PerProtocol,
+    ProcessStats, QueueUsage, Rate, ReaderCounts, ReaderPosition, RepairReport, Sample, SessionReport, SocketDetails,
     StreamDiskUsage, ThreadStats, TlsDetails, Uncommitted, WaitingMessage, ZoneRisk,
 };
 
@@ -63,6 +63,8 @@ pub(crate) enum ReportQuery {
     },
     /// Those of these connections that the member serves.
     Sessions(BTreeSet<SessionId>),
+    /// Only for a member whose build supports [`holdfast_machines::MachineVersion::FINDINGS`].
+    Findings,
 }
 
 impl ReportQuery {
@@ -96,7 +98,9 @@ pub(crate) struct ReportPart {
     pub(crate) memory_usage: Vec<OwnerMemoryUsage>,
     /// So has a part with this.
     pub(crate) logins: Option<LoginReport>,
-    pub(crate) findings: Option<InspectionResult>,
+    /// And one with these.
+    pub(crate) findings: Vec<Finding>,
+    pub(crate) inspection: Option<InspectionResult>,
     pub(crate) sessions: BTreeMap<SessionId, SessionReport>,
 }
 
@@ -128,6 +132,7 @@ impl Codec for ReportQuery {
                 out.u8(141);
                 sessions.encode(out);
             }
+            Self::Findings => out.u8(150),
             Self::Clients => out.u8(3),
             Self::Uses => out.u8(4),
             Self::Member => out.u8(5),
@@ -166,6 +171,7 @@ impl Codec for ReportQuery {
             130 => Ok(Self::MemoryUsage),
             140 => Ok(Self::Inspect { queue: Codec::decode(input)?, what: Codec::decode(input)? }),
             141 => Ok(Self::Sessions(Codec::decode(input)?)),
+            150 => Ok(Self::Findings),
             3 => Ok(Self::Clients),
             4 => Ok(Self::Uses),
             5 => Ok(Self::Member),
@@ -249,7 +255,7 @@ macro_rules! fields {
 fields! {
     ReportPart {
         queues, clients, exchanges, history, uses, members, risks, repairs, messages, paths, reach;
-        details, memory_usage, logins, findings, sessions
+        details, memory_usage, logins, findings, inspection, sessions
     }
     LoginReport { clients, http }
     LoginCounts { accepted, refused }
@@ -376,21 +382,21 @@ impl ReportPart {
 
     /// Whether it has something that exists only from [`holdfast_machines::MachineVersion::MESSAGE_OPERATIONS`] on.
     pub(crate) fn has_message_operations(&self) -> bool {
-        self.findings.is_some()
+        self.inspection.is_some()
             || !self.sessions.is_empty()
             || self.details.usages.iter().any(|(_, usage)| usage.paused_for_ms.is_some())
     }
 
     pub(crate) fn encode_with_message_operations(&self, out: &mut Writer) {
         self.encode_with_details(out);
-        self.findings.encode(out);
+        self.inspection.encode(out);
         self.sessions.encode(out);
         self.details.usages.iter().for_each(|(_, usage)| usage.paused_for_ms.encode(out));
     }
 
     pub(crate) fn decode_with_message_operations(input: &mut Reader) -> Result<Self, DecodeError> {
         let mut part = Self::decode_with_details(input)?;
-        (part.findings, part.sessions) = Codec::decode(input)?;
+        (part.inspection, part.sessions) = Codec::decode(input)?;
         for (_, usage) in &mut part.details.usages {
             usage.paused_for_ms = Codec::decode(input)?;
         }

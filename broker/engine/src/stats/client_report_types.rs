@@ -2,6 +2,7 @@
 
 use holdfast_machines::field_table::{Arguments, Value};
 
+use crate::stats::hold_reason::HoldReason;
 use crate::stats::rate::Rate;
 use crate::stats::version_gated_stats::{ClientDetails, ConsumerActivity, ConsumerDetails};
 
@@ -32,13 +33,25 @@ pub struct ClientReport {
     pub details: Option<ClientDetails>,
 }
 
-/// The name of another protocol than AMQP travels among the properties, which earlier releases can read.
+/// The name of another protocol than AMQP, and a hold's reason, travel among the properties, which earlier releases can read.
 const PROTOCOL: &str = "x-holdfast-protocol";
+const HOLD_REASON: &str = "x-holdfast-hold-reason";
 const AMQP: &str = "AMQP 0-9-1";
 
 impl ClientReport {
     pub fn protocol(&self) -> &str {
         self.properties.get(PROTOCOL).and_then(Value::as_text).unwrap_or(AMQP)
+    }
+
+    /// Why the client is slowed or blocked, if it is.
+    pub fn hold_reason(&self) -> Option<&str> {
+        self.properties.get(HOLD_REASON).and_then(Value::as_text)
+    }
+
+    pub(crate) fn with_hold_reason(mut self, reason: Option<HoldReason>) -> Self {
+        self.properties.0.retain(|(key, _)| key != HOLD_REASON);
+        self.properties.0.extend(reason.map(|it| (HOLD_REASON.to_owned(), Value::LongString(it.name().into()))));
+        self
     }
 
     pub(crate) fn with_protocol(mut self, name: &'static str) -> Self {

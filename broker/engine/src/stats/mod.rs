@@ -6,11 +6,14 @@
 //! | `version_gated_stats` | the stats that members of machine version 8 do not know |
 //! | `client_memory_usage` | who holds what |
 //! | `queue_inspection_types` | the unacknowledged messages and the message groups of a queue |
+//! | `findings`, `hold_reason` | what is in trouble; why a client is slowed or blocked |
 //! | `per_protocol` | a value for each protocol |
 //! | `rate` | a count, and how fast it grows |
 
 mod client_memory_usage;
 mod client_report_types;
+mod findings;
+mod hold_reason;
 mod member_stats_types;
 mod message_flow_types;
 mod per_protocol;
@@ -27,6 +30,8 @@ pub(crate) use client_report_types::ConnectionCounts;
 pub use client_report_types::{
     ChannelDeliveries, ChannelPublishes, ChannelReport, ClientReport, ConsumerReport, SessionReport,
 };
+pub use findings::{Finding, FindingClient, FindingKind, FindingObject, FindingSeverity, ObjectType};
+pub use hold_reason::HoldReason;
 pub use holdfast_admin_types::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver, HandOverStage, NamedQueues,
     Promotion, Superseded,

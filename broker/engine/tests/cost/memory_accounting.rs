@@ -315,6 +315,8 @@ fn sessions(cluster: &mut Cluster, count: usize, packets: &[u8]) {
         }
         client.drop_connection(cluster);
     }
+    // Each test client is a host of its own. Findings remember up to 1,000 of them, for two minutes.
+    cluster.run_s(120);
 }
 
 /// The bindings of a persistent session are not charged to its connection, but the connection's own copies are.

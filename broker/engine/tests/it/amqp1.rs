@@ -7,6 +7,7 @@ use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, OutValue, SASL_HEADER, Val
 use holdfast_engine::{Input, Memory};
 use holdfast_machines::MachineVersion;
 
+use crate::findings::find;
 use crate::quotas::{limit, stored};
 use crate::shovels::{declare_with, publish};
 use crate::test_cluster::recovery::QUEUE;
@@ -176,6 +177,20 @@ fn what_is_released_after_a_detach_does_not_count_and_what_stays_unsettled_does(
         }
         assert_eq!(cluster.take_all("q"), ["1", "2"]);
     }
+}
+
+#[test]
+fn a_message_that_is_released_again_and_again_is_a_finding() {
+    let cluster = &mut Cluster::ready(1);
+    declare_with(cluster, "q", ("x-delivery-limit", FieldValue::I64(0)));
+    publish(cluster, ("", "q"), 3);
+    let mut peer = Peer::attached(cluster, 0, &[(Kind::Source, "q")]);
+    for id in 0..10 {
+        assert_eq!(peer.say(cluster, &[flow(0, 99, id + 1, false)]), ["Transfer"]);
+        peer.say(cluster, &[settle(id, id, OutValue::Composite(Kind::Released, &[]))]);
+    }
+    assert_eq!(find(cluster, "redelivery-loop").expect("a finding").object.name, "q");
+    assert_eq!(cluster.take_all("q"), ["0", "1", "2"], "a release does not count towards the delivery limit");
 }
 
 #[test]

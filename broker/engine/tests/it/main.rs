@@ -31,6 +31,7 @@ mod disk_owner;
 mod failover;
 mod fan_out;
 mod federation;
+mod findings;
 mod firehose;
 mod floods;
 mod flow_control;

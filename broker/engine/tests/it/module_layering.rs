@@ -34,7 +34,7 @@ const PARTS: &[(&str, &[&str])] = &[
 ];
 
 /// The layer above the parts, which may use all modules.
-const ABOVE: &[&str] = &["admin", "member"];
+const ABOVE: &[&str] = &["admin", "findings", "member"];
 
 /// Uses that the tables forbid and that remain: the user, the module, and the names. Remove them; add none.
 const EXCEPTIONS: &[(&str, &str, &[&str])] = &[];

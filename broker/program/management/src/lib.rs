@@ -12,7 +12,7 @@
 //! | `kafka` | topics, their records, and consumer groups |
 //! | `clients` | connections, channels and consumers |
 //! | `definitions` | export and import |
-//! | `monitoring` | the cluster, its members, and health checks |
+//! | `monitoring` | the cluster, its members, findings and health checks |
 //! | `console` | serves the files of the web console, which are in `broker/program/management/console` |
 
 mod clients;
@@ -148,6 +148,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(messages::browse_move_delete::router())
         .merge(messages::pause_and_inspect_deliveries::router())
         .merge(monitoring::health::router())
+        .merge(monitoring::findings::router())
         .route_layer(from_fn_with_state(Admission::new(management.clone()), admit))
         .merge(users::authentication_routes::open_router())
         .route_layer(axum::middleware::from_fn(audit_management))

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use holdfast_machines::meta::MetaMachine;
 
+use crate::clients::connections::client_activity::ClientActivity;
 use crate::clients::connections::connection_info::Endpoint;
 use crate::stats::ConnectionCounts;
 
@@ -12,6 +13,7 @@ use crate::stats::ConnectionCounts;
 pub(in crate::clients) struct ConnectionCounters {
     of_vhosts: BTreeMap<String, ConnectionCounts>,
     of_users: BTreeMap<String, ConnectionCounts>,
+    pub(super) activity: ClientActivity,
 }
 
 impl ConnectionCounters {
@@ -20,6 +22,11 @@ impl ConnectionCounters {
         let before = std::mem::replace(&mut endpoint.counted_channels, channels);
         if before == channels || !endpoint.caller.is_limited() {
             return;
+        }
+        if let Some(activity) = self.activity.of(endpoint) {
+            activity.connects += u64::from(before.is_none());
+            activity.connections += i64::from(channels.is_some()) - i64::from(before.is_some());
+            activity.channels += channels.unwrap_or(0) as i64 - before.unwrap_or(0) as i64;
         }
         for (sums, name) in [(&mut self.of_vhosts, &endpoint.vhost), (&mut self.of_users, &endpoint.identity.name)] {
             let sum = sums.entry(name.clone()).or_default();

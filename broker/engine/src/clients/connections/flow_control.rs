@@ -15,6 +15,7 @@ use holdfast_session::adapter::amqp1_links::LinkCall;
 use holdfast_session::{Call, Refusal, Request};
 
 use crate::amqp::routing_headers::OVERHEAD_BYTES;
+use crate::clients::connections::hold_reasons::why_unread;
 use crate::clients::connections::in_process_sessions::route_output;
 use crate::clients::connections::memory_accounting::{MemoryCharges, largest_holders};
 use crate::clients::connections::session_state::Client;
@@ -31,7 +32,7 @@ use crate::peer_protocol::raft_group_ids::group_of;
 
 /// Reading from a connection stops when this many published bytes are unconfirmed. It continues at `RESUME_AT_BYTES`.
 const PAUSE_AT_BYTES: usize = 16 << 20;
-const RESUME_AT_BYTES: usize = 8 << 20;
+pub(super) const RESUME_AT_BYTES: usize = 8 << 20;
 /// With this many copies of its messages under way, further requests of a connection wait in its session. The bytes of
 /// one read can be thousands of messages, and each may go to thousands of queues.
 const MAX_COPIES: u64 = (PAUSE_AT_BYTES / OVERHEAD_BYTES) as u64;
@@ -71,7 +72,7 @@ pub(crate) struct FlowControl {
     /// What clients have sent since `assembling_bytes` was added up.
     pub(in crate::clients) arrived_bytes: usize,
     /// Whether `waiting_bytes` is over its limit.
-    is_waiting_over_budget: bool,
+    pub(super) is_waiting_over_budget: bool,
     pub(crate) backlog_bytes: u64,
     /// See [`Budgets::counted_backlog`].
     counted_backlog_bytes: u64,
@@ -150,7 +151,7 @@ impl Client {
     }
 
     /// Such a client is read during an alarm too, and its session holds its publishes back.
-    fn restrains_itself(&self) -> bool {
+    pub(super) fn restrains_itself(&self) -> bool {
         self.session.adapter().is_some_and(|adapter| adapter.restrains_publishers())
     }
 
@@ -226,7 +227,6 @@ impl Connections {
     /// Stops or resumes reading from the client's socket. The client is told if an alarm or full queues are the reason.
     pub(crate) fn apply_backpressure(&mut self, conn: ConnId, cluster: &Cluster, cx: &mut Cx) {
         let now = cx.now.0;
-        let (over, was_waiting) = (self.flow.over, self.flow.is_waiting_over_budget);
         let Some(client) = self.connected.get_mut(&conn) else { return };
         if client.waits_for.is_some_and(|group| client.is_needed_by(group)) {
             client.waits_for = None;
@@ -238,14 +238,7 @@ impl Connections {
             self.touched.insert(conn);
         }
         let (answers, unconfirmed) = (client.session.unread_bytes(), client.unconfirmed_bytes);
-        let waits = ((client.blocked.is_some() || client.waits_for.is_some()) && !client.restrains_itself())
-            || !client.held.is_empty()
-            || client.has_full_wait_queue()
-            || client.has_too_many_copies()
-            || client.is_held_by_window()
-            || (answers > 0 && self.charges.has_too_much_output(&client.endpoint))
-            || (over && unconfirmed > 0)
-            || (was_waiting && client.session.waiting_bytes() > 0);
+        let waits = why_unread(client, &self.flow, &self.charges, cluster).is_some();
         let much = waits || unconfirmed >= PAUSE_AT_BYTES || answers >= MAX_UNREAD_BYTES;
         let little = !waits && unconfirmed <= RESUME_AT_BYTES && answers <= MAX_UNREAD_BYTES / 2;
         if (much && !client.paused) || (little && client.paused) {

@@ -5,8 +5,10 @@ use holdfast_kafka::supported_apis::{Header, Request};
 use holdfast_machines::field_table::{Arguments, Value};
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::queue::Meter;
+use holdfast_machines::time::Instant;
 
 use crate::clients::connections::top_k_counters::TopCounters;
+use crate::stats::HoldReason;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RecordCounts {
@@ -17,6 +19,8 @@ pub(crate) struct RecordCounts {
 #[derive(Debug, Default)]
 pub(crate) struct KafkaClientStats {
     pub(crate) client_id: String,
+    /// Why and when a batch was last rejected for want of capacity.
+    pub(crate) last_rejection: Option<(HoldReason, Instant)>,
     software: String,
     software_version: String,
     /// Topics are counted separately, since one can have more partitions than are counted.

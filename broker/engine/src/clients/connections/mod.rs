@@ -9,22 +9,25 @@
 //! | `non_amqp_connections`, `in_process_sessions` | connections without a session; those without a socket |
 //! | `kafka_client_stats` | a Kafka client's names, and its records by topic and partition |
 //! | `pending_publishes_and_acks` | a channel's publishes and settlements that have not ended |
-//! | `close` | ends that the broker causes |
+//! | `close`, `former_consumers` | ends that the broker causes; the names of consumers that have disconnected |
 //! | `deadline_queue` | the deadlines of idle sessions and of consumers |
-//! | `flow_control` | byte budgets that all connections share |
+//! | `flow_control`, `hold_reasons` | byte budgets that all connections share; why a client is slowed or blocked |
 //! | `turns`, `partial_routes` | the work that each connection may cause in a round; routing that takes several rounds |
 //! | `stalled_subscribers` | clients that take nothing from exclusive queues, while others wait for that memory |
 //! | `memory_accounting` | what the connections of each user and virtual host hold |
 //! | `no_local` | the names by which a binding leaves out a publisher |
-//! | `connection_counts` | the connections and channels of each user and virtual host |
+//! | `connection_counts`, `client_activity` | the connections and channels of each user and virtual host; what each client opens |
 //! | `traffic_stats`, `top_k_counters` | counts of the messages and bytes of clients, exchanges and queues, for reports |
 
+pub(crate) mod client_activity;
 mod close;
 mod connection_counts;
 pub(crate) mod connection_info;
 pub(super) mod deadline_queue;
 pub(crate) mod external_or_internal;
 pub(super) mod flow_control;
+pub(crate) mod former_consumers;
+pub(crate) mod hold_reasons;
 pub(crate) mod in_process_sessions;
 pub(crate) mod kafka_client_stats;
 pub(crate) mod memory_accounting;
@@ -79,6 +82,7 @@ pub(crate) struct Connections {
     pub(super) turns: turns::Turns,
     pub(crate) charges: memory_accounting::MemoryCharges,
     pub(crate) audit: Audit,
+    pub(crate) former_consumers: former_consumers::FormerConsumers,
     /// Present while the cluster serves no clients.
     pub(super) client_drain: Option<ClientDrain>,
 }

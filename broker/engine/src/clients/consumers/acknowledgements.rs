@@ -2,8 +2,8 @@
 //! that end.
 
 use holdfast_machines::ids::{ConsumerId, QueueId};
-use holdfast_machines::meta::RabbitmqBehaviour;
 use holdfast_machines::queue::{Outcome, QueueCommand, Span};
+use holdfast_machines::{Machine, MachineVersion};
 use holdfast_session::{ChannelId, Settle};
 
 use crate::clients::consumers::ConsumerContext;
@@ -82,7 +82,7 @@ impl ConsumerContext<'_> {
         client.waits_for.take_if(|full| *full == group);
         let consumer = client.consumer_id(settle.channel, settle.consumer);
         let is_of_link = client.forwarder.is_some();
-        let Some(outcome) = queue_outcome(settle.outcome, is_of_link, cluster.rabbitmq_behaviour()) else { return };
+        let Some(outcome) = queue_outcome(settle.outcome, is_of_link, cluster) else { return };
         if outcome == Outcome::Ack {
             let count = settle.last.saturating_sub(settle.first) + 1;
             client.endpoint.traffic.acknowledged.add(count, cx.wall_ms);
@@ -144,12 +144,10 @@ impl Commands {
 }
 
 /// What a client's outcome means for the queue. `None` = the messages return when the channel ends, which counts.
-fn queue_outcome(
-    outcome: holdfast_session::Outcome,
-    is_of_link: bool,
-    behaviour: RabbitmqBehaviour,
-) -> Option<Outcome> {
+fn queue_outcome(outcome: holdfast_session::Outcome, is_of_link: bool, cluster: &Cluster) -> Option<Outcome> {
     use holdfast_session::Outcome as Client;
+    let behaviour = cluster.rabbitmq_behaviour();
+    let has_findings = || cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::FINDINGS);
     Some(match outcome {
         Client::Ack | Client::Sent => Outcome::Ack,
         Client::Reject => Outcome::Reject,
@@ -159,6 +157,7 @@ fn queue_outcome(
         }
         Client::Nack | Client::Release | Client::Detach if behaviour.counts_only_failures => Outcome::Release,
         Client::Requeue | Client::Nack | Client::Delay { has_failed: true, .. } => Outcome::Requeue,
+        Client::Release | Client::Delay { has_failed: false, .. } if has_findings() => Outcome::Decline,
         Client::Return | Client::Release | Client::Delay { has_failed: false, .. } => Outcome::Return,
         Client::Detach => return None,
     })

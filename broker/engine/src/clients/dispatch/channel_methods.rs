@@ -343,7 +343,10 @@ impl Clients {
             (Continuation::Declare(declaration), MetaReply::QueueDeclared { queue, created }) => {
                 let exclusive = declaration.exclusive;
                 cx.metrics.queues_declared += 1;
-                cx.metrics.queues_created += u64::from(created);
+                if created {
+                    cx.metrics.queues_created += 1;
+                    crate::clients::connections::client_activity::count_queue(conn, queue, &mut self.connections);
+                }
                 match self.connections.connected.get_mut(&conn).filter(|client| !client.has_ended()) {
                     Some(client) => client.has_exclusive_queues |= exclusive,
                     None if exclusive => {

@@ -64,6 +64,7 @@ impl Clients {
         if std::mem::replace(&mut client.ended, true) {
             return exclusive;
         }
+        self.connections.former_consumers.session_ends(client);
         if !client.closing {
             self.deletions.client_lost(conn);
         }

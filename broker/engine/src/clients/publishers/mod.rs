@@ -10,6 +10,7 @@
 //! | `direct_reply_to` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
 //! | `resolve_move_destination` | the messages that the management API moves |
 //! | `selectors_in_turns` | expensive selectors of subscriptions, which are evaluated over several rounds |
+//! | `unroutable` | the exchanges that have lately dropped messages |
 //! | `planted_bugs` | bugs for the simulator to find |
 
 pub(crate) mod direct_reply_to;
@@ -19,6 +20,7 @@ mod queues_closed_for_deletion;
 mod resolve_move_destination;
 pub(super) mod selectors_in_turns;
 pub(super) mod transactions;
+mod unroutable;
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -79,6 +81,7 @@ pub(crate) struct Publishers {
     pub(super) asked_replies: Vec<PendingReplyDeclare>,
     pub(super) offered_replies: OfferedReplies,
     pub(crate) exchanges: ExchangeCounters,
+    pub(crate) unroutable: unroutable::Unroutable,
     pub(crate) quotas: Quotas,
 }
 
@@ -308,6 +311,9 @@ impl Publishers {
         let parts = targets.len() + offers;
         open.publishes.begin_timed((parts + answers) as u32, cx.now);
         if parts == 0 {
+            if !publish.mandatory && !is_answer {
+                self.unroutable.count(&publish, &client.endpoint, cx.now);
+            }
             end_without_queue(conn, &publish, is_answer, connections, cx);
             connections.block_publisher(conn, [], cluster);
             return None;

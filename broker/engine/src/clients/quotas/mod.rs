@@ -167,6 +167,11 @@ impl Quotas {
         }
     }
 
+    /// As its leader has told it. Only known in a virtual host with a storage quota.
+    pub(crate) fn stored_bytes_of(&self, queue: holdfast_machines::ids::QueueId) -> u64 {
+        self.storage.sizes.get(&queue).copied().unwrap_or(0)
+    }
+
     pub(crate) fn uses(&self) -> Vec<QuotaUse> {
         let mut uses: Vec<QuotaUse> = self.storage.uses().chain(self.rates.uses()).collect();
         uses.sort_by(|one, other| one.tenant.cmp(&other.tenant));

@@ -16,6 +16,7 @@ use super::room_for_messages::Shortage;
 use crate::clients::connections::session_state::Client;
 use crate::cx::Cx;
 use crate::io::Severity;
+use crate::stats::HoldReason;
 
 const MAX_BYTES: usize = 64 << 10;
 /// A client's acknowledgements may be behind its publishes, so more of these are read.
@@ -98,6 +99,17 @@ impl QuotaWaitQueue {
 
     pub(in crate::clients) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(in crate::clients) fn hold_reason(&self) -> Option<HoldReason> {
+        Some(match self.shortage.map(|known| known.shortage) {
+            _ if self.is_empty() => return None,
+            _ if self.is_blocked => HoldReason::StorageQuota,
+            Some(Shortage::Pace | Shortage::Disk) => HoldReason::DiskSpace,
+            Some(Shortage::Memory) => HoldReason::MemoryAlarm,
+            Some(Shortage::TransientQueues(_)) => HoldReason::TransientQueues,
+            None => HoldReason::RateQuota,
+        })
     }
 
     /// For `connection.blocked`.

@@ -579,6 +579,11 @@ impl Codec for PeerMessage {
                     part.memory_usage.encode(out);
                 })
             }
+            Self::DetailedReport { number, is_last, part } if !part.findings.is_empty() => tagged(out, 135, |out| {
+                number.encode(out);
+                is_last.encode(out);
+                part.findings.encode(out);
+            }),
             Self::DetailedReport { number, is_last, part } if part.has_resources() => tagged(out, 134, |out| {
                 number.encode(out);
                 is_last.encode(out);
@@ -716,6 +721,11 @@ impl Codec for PeerMessage {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,
                 part: Box::new(ReportPart { memory_usage: Codec::decode(input)?, ..ReportPart::default() }),
+            },
+            135 => Self::DetailedReport {
+                number: Codec::decode(input)?,
+                is_last: Codec::decode(input)?,
+                part: Box::new(ReportPart { findings: Codec::decode(input)?, ..ReportPart::default() }),
             },
             131 => Self::AlarmCauses(Codec::decode(input)?),
             132 => Self::DetailedReport {

@@ -44,6 +44,15 @@ const LISTS: &[List] = &[
         renamed: &[("pid", "/leader")],
     },
     List {
+        name: "list_findings",
+        title: "Listing findings",
+        path: "holdfast/findings",
+        shown: &["severity", "kind", "vhost", "name", "summary", "client", "advice", "next_step"],
+        others: "type stream topic since_ms figures muted",
+        lacking: "",
+        renamed: &[("client", "/client/description")],
+    },
+    List {
         name: "list_streams",
         title: "Listing streams for vhost {vhost}",
         path: "holdfast/streams/{vhost}",
@@ -93,7 +102,8 @@ const LISTS: &[List] = &[
         shown: &["user", "peer_host", "peer_port", "state"],
         others: "pid name node vhost ssl protocol type channels client_properties user_provided_name connected_at \
                  message_stats recv_oct recv_oct_details send_oct send_oct_details auth_mechanism timeout frame_max \
-                 ssl_protocol peer_cert_subject host port ssl_cipher peer_cert_issuer peer_cert_validity channel_max",
+                 ssl_protocol peer_cert_subject host port ssl_cipher peer_cert_issuer peer_cert_validity channel_max \
+                 hold_reason",
         lacking: "ssl_key_exchange ssl_hash recv_cnt send_cnt send_pend",
         renamed: &[("pid", "/name")],
     },
@@ -334,13 +344,14 @@ pub async fn show(args: &CtlArgs, api: &Api, own_name: &str) -> Result<String, C
         _ if only_unresponsive => ("Listing unresponsive queues for vhost {vhost}", list.path),
         "list_connections" if args.has("vhost") => (list.title, "vhosts/{vhost}/connections"),
         "list_channels" if args.has("vhost") => (list.title, "vhosts/{vhost}/channels"),
+        "list_findings" if args.has("vhost") => (list.title, "holdfast/findings/{vhost}"),
         "list_links" if args.has("vhost") => (list.title, "links/{vhost}"),
         "federation_status" if args.only_down => (list.title, "federation-links/state/down"),
         "list_vhost_limits" if args.global => ("Listing limits of all vhosts", "vhost-limits"),
         "list_user_limits" if args.user.is_some() => (list.title, "user-limits/{0}"),
         _ => (list.title, list.path),
     };
-    let found = api.get(&filled(path, segment)).await?;
+    let found = api.get(&(filled(path, segment) + if args.muted { "?muted=true" } else { "" })).await?;
     let found = found.as_array().map(Vec::as_slice).unwrap_or_default();
     let columns = list.columns(args, found)?;
     let is_asked = |object: &&Json| match list.name {
@@ -390,7 +401,8 @@ impl List {
             return Err(CommandError::usage(format!("{} has no column {column}; there are: {known}", self.name)));
         }
         let columns: &[&str] = if named.is_empty() { self.shown } else { &named };
-        Ok(columns.iter().map(ToString::to_string).collect())
+        let muted = (args.muted && named.is_empty() && exists("muted")).then_some(&"muted");
+        Ok(columns.iter().chain(muted).map(ToString::to_string).collect())
     }
 
     /// Returns the value of a column. Tools read the values of parameters as JSON, even in a table, and the properties

@@ -26,6 +26,7 @@ mod close_connections;
 mod command_table;
 pub(crate) mod definitions;
 mod diagnostics;
+mod incident_commands;
 mod limits;
 mod list_commands;
 mod members;
@@ -169,6 +170,7 @@ async fn answer(tool: Tool, args: &CtlArgs, config: LoadConfig<'_>) -> Result<(u
         Kind::Close => close_connections::close(args, &api, own_name).await,
         Kind::Definitions => definitions::execute(args, &api).await,
         Kind::Environment => show_memory_and_config::show(args, &api, config).await,
+        Kind::Incident => incident_commands::execute(args, &api).await,
         Kind::Links => shovel_federation_control::execute(args, &api).await,
         Kind::StreamChange => stream_trim_and_offsets::execute(args, &api).await,
         Kind::Members => members::execute(args, &api).await,

@@ -95,6 +95,9 @@ pub struct CtlArgs {
     /// List only the federation links that are down.
     #[arg(long)]
     pub(super) only_down: bool,
+    /// Also list the findings that are muted.
+    #[arg(long)]
+    pub(super) muted: bool,
     /// Has no effect: a shovel is deleted in any state.
     #[arg(long)]
     force: bool,

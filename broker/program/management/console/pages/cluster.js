@@ -1,9 +1,9 @@
-// The first page: the members by zone, what stops if a zone is lost, queues with problems, and repairs.
+// The first page: the members by zone, what stops if a zone is lost, findings, and repairs.
 
 import { get } from "../api.js";
-import { concerns, TOO_OLD_MS } from "../attention.js";
 import { RateChart, ratesOf } from "../chart.js";
 import { fill, h, link, loading } from "../dom.js";
+import { findings, findingsCard, levelOf, titleOf } from "../findings.js";
 import { at, count, counted, duration, names, perSecond, size } from "../format.js";
 import { lostByCluster, stateOf } from "../majority.js";
 import { archiveOfCluster, verdictOf } from "./archive.js";
@@ -11,7 +11,7 @@ import { clientName } from "./connections.js";
 import { troubledLinks } from "./links.js";
 import { trouble, weightOf, zoneCard } from "./members.js";
 
-/** Maximum number of concerns that are shown. */
+/** Maximum number of links that are shown. */
 const SHOWN = 6;
 /** How often members record the rates of all queues together. They record those of each queue once a minute. */
 const SUMS_STEP_MS = 10_000;
@@ -20,9 +20,8 @@ const ARCHIVE_WEIGHTS = { good: 0, warn: 350, bad: 850 };
 /** The same for a link that is down or blocked. */
 const LINK_WEIGHT = 600;
 const OTHERS = "Members, links and archive";
-const BINDING_COLUMNS = "vhost,source,destination,destination_type";
-/** Number of refreshes between two fetches of the bindings. */
-const BINDINGS_EVERY = 30;
+/** @type {Record<string, number>} */
+const FINDING_WEIGHTS = { notice: 300, warning: 900, critical: 1000 };
 /** Number of refreshes between two fetches of the clients that publish most. */
 const BUSIEST_EVERY = 5;
 const PUBLISHED = "message_stats.publish_details.rate";
@@ -33,24 +32,15 @@ const COLUMNS = [
   "type",
   "state",
   "stale_since_ms",
-  "paused_for_ms",
   "members",
   "online",
   "copies.name",
   "copies.voter",
   "messages_ready",
   "messages_unacknowledged",
-  "messages_dlx",
-  "message_bytes_ready",
-  "consumers",
-  "arguments",
-  "effective_policy_definition",
   "message_stats.publish_details.rate",
   "message_stats.deliver_get_details.rate",
-  "oldest_message_age_ms",
-  "unlimited",
   "kafka_topic",
-  "max_lag_ms",
 ].join(",");
 
 export function page() {
@@ -64,7 +54,7 @@ export function page() {
   );
   const headline = h("h1", {}, "Cluster");
   const zones = h("section", { class: "zones", "aria-label": "Members by zone" });
-  const attention = h("section", { class: "card attention", "aria-label": "Queues that need you" });
+  const attention = findingsCard();
   const others = h("section", { class: "card attention", "aria-label": OTHERS, hidden: true });
   const healing = h("section", { class: "card", "aria-label": "Repairs under way" });
   const totals = h("p", { class: "totals" });
@@ -82,34 +72,29 @@ export function page() {
     { class: "overview" },
     headline,
     zones,
-    h("div", { class: "halves" }, h("div", {}, attention, others), h("div", {}, rates, healing)),
+    h("div", { class: "halves" }, h("div", {}, attention.element, others), h("div", {}, rates, healing)),
   );
 
-  fill(attention, h("h2", {}, "Queues that need you"), loading());
+  fill(attention.element, h("h2", {}, "Findings"), loading());
   fill(healing, h("h2", {}, "Repairs under way"), loading());
-  /** @type {any[]} */
-  let bindings = [];
   let refreshes = 0;
 
   async function refresh() {
     const asked = get(`queues?columns=${COLUMNS}`);
     // If the next request fails, nobody awaits this one, and its error must not count as unhandled.
     asked.catch(() => {});
+    const listed = findings();
+    listed.catch(() => {});
     const cluster = await get("holdfast/cluster");
     if (refreshes === 0) {
       if (!cluster.has_quorum) drawHeadline(headline, cluster, [], { enabled: false }, []);
       drawMembers(cluster, null);
     }
-    const [queues, archive, links] = await Promise.all([asked, archiveOfCluster(), troubledLinks()]);
-    // Bindings are not fetched at each refresh: there can be many, and they change rarely.
-    if (refreshes % BINDINGS_EVERY === 0) bindings = await get(`bindings?columns=${BINDING_COLUMNS}`);
+    const [queues, found, archive, links] = await Promise.all([asked, listed, archiveOfCluster(), troubledLinks()]);
     refreshes += 1;
-    const isBehind = queues.some((/** @type {any} */ queue) => queue.max_lag_ms > TOO_OLD_MS);
-    const lagging = isBehind ? await get(`holdfast/stream-consumers?min_lag_ms=${TOO_OLD_MS}`) : [];
-    const found = concerns(queues, bindings, lagging);
     drawHeadline(headline, cluster, found, archive, links);
     drawMembers(cluster, queues);
-    fill(attention, h("h2", {}, "Queues that need you"), concernList(found));
+    attention.draw(found);
     drawOthers(others, cluster.members.filter(trouble), verdictOf(archive), links);
     fill(healing, h("h2", {}, "Repairs under way"), repairs(cluster, shortNames(queues), stoppedOf(queues).length));
     drawTotals(queues);
@@ -176,26 +161,16 @@ function drawBusiest(line, clients) {
 const stoppedOf = (queues) => queues.filter((queue) => ["lost", "leaderless"].includes(stateOf(queue)));
 
 /**
- * @param {{ name: string }} object
- * @param {"topics" | "groups" | undefined} kind
- */
-const titleOf = ({ name }, kind) => (kind ? `${{ topics: "Topic", groups: "Group" }[kind]} ${name}` : name);
-
-/**
  * Names the worst of several problems.
  *
  * @param {any[]} members those with a problem
- * @param {import("../attention.js").Concern[]} concerns
+ * @param {any[]} found
  * @param {import("./archive.js").Verdict} archive
  * @param {any[]} links those with a problem
  */
-function worstOf(members, concerns, archive, links) {
+function worstOf(members, found, archive, links) {
   const all = [
-    ...concerns.map(({ weight, queue, page, count: several, what }) => ({
-      weight,
-      name: several ? counted(several, "queue") : titleOf(queue, page),
-      what,
-    })),
+    ...found.map((it) => ({ weight: FINDING_WEIGHTS[it.severity] ?? 0, name: titleOf(it), what: it.summary })),
     ...members.map((it) => ({ weight: weightOf(it), name: it.name, what: trouble(it) })),
     ...links.map((it) => ({ weight: LINK_WEIGHT, name: `The link ${it.name}`, what: `is ${it.state}` })),
   ];
@@ -209,22 +184,23 @@ function worstOf(members, concerns, archive, links) {
 /**
  * @param {HTMLElement} headline
  * @param {any} cluster
- * @param {import("../attention.js").Concern[]} found
+ * @param {any[]} found
  * @param {any} archive
  * @param {any[]} links those with a problem
  */
 function drawHeadline(headline, cluster, found, archive, links) {
   const verdict = verdictOf(archive);
   const lost = lostByCluster(cluster);
-  // A member that does not answer is counted once, not again for its copies.
-  const isOfSilent = (/** @type {string} */ name) => cluster.silent.includes(name);
-  const concerns = found.filter((it) => it.lost || !it.missing?.every(isOfSilent));
   const members = cluster.members.filter(trouble);
+  // A member is counted once, not again for its finding.
+  const concerns = found.filter(
+    (it) => it.type !== "member" || !members.some((/** @type {any} */ one) => one.name === it.name),
+  );
   const sum = members.length + concerns.length + links.length + (verdict.level === "good" ? 0 : 1);
   const words = sum === 0 ? "All is well" : `${counted(sum, "thing")} ${sum === 1 ? "needs" : "need"} attention`;
   fill(headline, lost || [words, sum > 0 && worstOf(members, concerns, verdict, links)]);
   const isDown = cluster.members.some((/** @type {any} */ it) => it.joined && !it.live);
-  const isBad = lost !== "" || isDown || verdict.level === "bad" || found.some((it) => it.level === "bad");
+  const isBad = lost !== "" || isDown || verdict.level === "bad" || found.some((it) => levelOf(it) === "bad");
   headline.className = isBad ? "bad" : sum === 0 ? "good" : "warn";
 }
 
@@ -263,27 +239,6 @@ function drawOthers(card, members, archive, links) {
 function shortNames(queues) {
   const known = new Map(queues.map((queue) => [`${queue.vhost}/${queue.name}`, queue.name]));
   return (full) => known.get(full) ?? full;
-}
-
-/** @param {import("../attention.js").Concern[]} found */
-function concernList(found) {
-  if (found.length === 0)
-    return h("p", { class: "none" }, "None. Each queue has its replicas, and nothing waits for long.");
-  const rows = found
-    .slice(0, SHOWN)
-    .map(({ queue, page, count: several, level, what, todo }) =>
-      h(
-        "li",
-        { class: level },
-        several
-          ? h("a", { href: link(queue.kafka_topic ? "topics" : "queues") }, counted(several, "queue"))
-          : h("a", { href: link(page ?? "queues", queue.vhost, queue.name) }, titleOf(queue, page)),
-        h("span", {}, several ? `: ${what}. ` : ` ${what}. `),
-        h("em", {}, todo),
-      ),
-    );
-  const more = found.length - SHOWN;
-  return [h("ul", {}, rows), more > 0 ? h("p", {}, h("a", { href: link("queues") }, `and ${count(more)} more`)) : null];
 }
 
 /**

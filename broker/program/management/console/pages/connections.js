@@ -66,7 +66,10 @@ export function page() {
       {
         title: "State",
         sort: "state",
-        show: (it) => h("span", { class: `state ${it.state === "running" ? "good" : "warn"}` }, it.state),
+        show: (it) => [
+          h("span", { class: `state ${it.state === "running" ? "good" : "warn"}` }, it.state),
+          it.hold_reason && h("small", { class: "below" }, it.hold_reason),
+        ],
       },
       { title: "Channels", sort: "channels", number: true, show: (it) => count(it.channels) },
       rate("In", "message_stats.publish_details.rate", perSecond),

@@ -1,14 +1,13 @@
 // One consumer group: its state, its members with their assignments, and its lag in each partition.
 
 import { get } from "../api.js";
-import { concernOfGroup } from "../attention.js";
 import { button, card, fact, TableCard } from "../cards.js";
 import { fill, h, link, named } from "../dom.js";
+import { drawFindings } from "../findings.js";
 import { count, names } from "../format.js";
 import { may } from "../session.js";
 import { drop, groupPath, resetOffsets } from "./groupactions.js";
 import { behindBy, groupState, topicsOf } from "./groups.js";
-import { drawConcerns } from "./queue.js";
 import { topicLink } from "./topics.js";
 
 /** A member's row names this many topics, and this many partitions of each. */
@@ -66,7 +65,10 @@ export function page(vhost, name) {
   );
 
   async function refresh() {
-    group = await get(groupPath({ vhost, name }));
+    [group] = await Promise.all([
+      get(groupPath({ vhost, name })),
+      drawFindings(advice, { type: "group", vhost, name }),
+    ]);
     if (actions.childElementCount === 0) {
       const mayRead = may("read", vhost, name);
       fill(
@@ -75,7 +77,6 @@ export function page(vhost, name) {
         (mayRead || may("configure", vhost, name)) && button("Delete", () => drop(group), "destroys"),
       );
     }
-    drawConcerns(advice, concernOfGroup({ ...group, active: group.members > 0 }));
     fill(
       facts,
       h("h2", {}, "Overview"),

@@ -1,12 +1,13 @@
 // One queue: its figures, consumers, copies, bindings and messages, and the actions for it.
 
 import { get, has, path } from "../api.js";
-import { concernsOf, deadLetterQueues, isByArgument, isLimit, rule, sourcesOfDeadLetters } from "../attention.js";
 import { RateChart, ratesOf } from "../chart.js";
 import { fill, h, link, loading } from "../dom.js";
+import { drawFindings } from "../findings.js";
 import { at, count, duration, perSecond, size } from "../format.js";
 import { lostByQueue, stateOf } from "../majority.js";
 import { may } from "../session.js";
+import { isByArgument, isLimit, rule, sourcesOfDeadLetters } from "../settings.js";
 import { groupsCard, unackedCard } from "./deliveries.js";
 import { clientOf, drawPublishers, table } from "./publishers.js";
 import { pauseOrResume, queueActions } from "./queueactions.js";
@@ -100,8 +101,7 @@ export function page(vhost, name) {
     fill(card, h("h2", {}, title), loading());
   }
 
-  function advise() {
-    drawAdvice(advice, queue, deadLetterQueues(others, bound).has(`${vhost}\n${name}`));
+  function showPublishers() {
     drawPublishers(publishers, queue, sourcesOfDeadLetters(queue, others, bound));
   }
 
@@ -125,7 +125,7 @@ export function page(vhost, name) {
     if (queue.messages_unacknowledged > 0) reveal(unacked);
     pause.hidden = queue.exclusive || queue.paused === undefined || !may("configure", vhost, name);
     fill(pause, queue.paused ? "Resume" : "Pause");
-    advise();
+    showPublishers();
     drawFacts(facts, queue);
     drawCopies(copies, queue);
     drawConsumers(consumers, queue.consumer_details ?? [], queue.deliveries ?? []);
@@ -147,14 +147,15 @@ export function page(vhost, name) {
     drawBindings(bindings, bound);
   }
 
-  /** Finds out whether the queue holds dead letters. That takes a while if there are thousands of queues. */
+  /** Finds out whose dead letters the queue gets. That takes a while if there are thousands of queues. */
   async function learnRules() {
     others = await rulesOfQueues(vhost);
-    advise();
+    showPublishers();
   }
 
   async function refresh() {
-    await Promise.all([showQueue().then(showRules), showBindings()]);
+    const showMore = () => Promise.all([showRules(), drawAdvice(advice, queue)]);
+    await Promise.all([showQueue().then(showMore), showBindings()]);
   }
   return { element, refresh, title: name, start: learnRules };
 }
@@ -164,27 +165,19 @@ export function page(vhost, name) {
  *
  * @param {HTMLElement} list
  * @param {any} queue
- * @param {boolean} holdsDeadLetters
- * @param {import("../attention.js").Concern[]} [more]
  */
-export function drawAdvice(list, queue, holdsDeadLetters, more = []) {
-  // The card "Copies" already shows which copies are missing. They are mentioned here only if the queue has stopped
-  // because of them.
-  const found = concernsOf(queue, holdsDeadLetters).filter((it) => it.lost || !it.missing);
-  drawConcerns(list, [...found, ...more]);
-}
-
-/**
- * @param {HTMLElement} list
- * @param {import("../attention.js").Concern[]} found
- */
-export function drawConcerns(list, found) {
-  list.hidden = found.length === 0;
-  fill(
+export function drawAdvice(list, queue) {
+  // The finding about a lost quorum names the members, and not each of their queues.
+  const lost = lostByQueue(queue);
+  const [what, todo] =
+    queue.copies?.length === 0
+      ? ["It is lost with the member in whose memory it was.", "Its applications declare it again."]
+      : ["Quorum lost, so nobody can publish or consume.", `Start ${lost?.start}.`];
+  const first = lost && h("li", { class: "bad" }, h("span", {}, `${what} `), h("em", {}, todo));
+  return drawFindings(
     list,
-    found.map(({ level, what, todo }) =>
-      h("li", { class: level }, h("span", {}, `${what.charAt(0).toUpperCase()}${what.slice(1)}. `), h("em", {}, todo)),
-    ),
+    { type: queue.type === "stream" ? "stream" : "queue", vhost: queue.vhost, name: queue.name },
+    first,
   );
 }
 

@@ -1,11 +1,11 @@
 // The actions for one queue: publish, bind, move and retry messages, pause, purge, delete.
 
 import { path, post, remove } from "../api.js";
-import { rule } from "../attention.js";
 import { ask, readObject } from "../dialogs.js";
 import { h, link } from "../dom.js";
 import { counted, names } from "../format.js";
 import { may } from "../session.js";
+import { rule } from "../settings.js";
 import { publishForm } from "./messages.js";
 import { move, retryAll } from "./moving.js";
 import { exchangeNames } from "./queues.js";

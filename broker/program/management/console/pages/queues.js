@@ -1,12 +1,12 @@
 // The list of all queues, with a search, and the form for a new queue.
 
 import { get, mustBeNew, path, put } from "../api.js";
-import { refusesPublishers, rule } from "../attention.js";
 import { ask, readObject, suggest } from "../dialogs.js";
 import { h, link, named } from "../dom.js";
 import { ageOfFigures, count, counted, duration, perSecond } from "../format.js";
 import { stateOf } from "../majority.js";
 import { declares } from "../session.js";
+import { refusesPublishers, rule } from "../settings.js";
 import { RemoteTable } from "../table.js";
 
 /**

@@ -1,7 +1,6 @@
 // One stream: its offsets, its consumers with their lag, its messages, and the actions for it.
 
 import { get, path } from "../api.js";
-import { concernsOfConsumers, groupOf } from "../attention.js";
 import { card, fact } from "../cards.js";
 import { RateChart, ratesOf } from "../chart.js";
 import { fill, h, link, named } from "../dom.js";
@@ -19,8 +18,6 @@ import { topicLink } from "./topics.js";
 
 /** Maximum number of consumers, and of names, that are listed. Those with the largest lag come first. */
 const LISTED = 50;
-/** Maximum number of warnings about lag. */
-const WARNINGS = 3;
 /** The kinds of rates in the chart. */
 const KINDS = ["publish", "deliver_get"];
 
@@ -44,8 +41,6 @@ export function page(vhost, name) {
   const messages = may("read", vhost, name) ? new StreamMessages(vhost, name) : null;
   /** @type {any} */
   let stream = { name };
-  /** @type {import("../attention.js").Concern[]} */
-  let lagging = [];
   const again = async () => {
     await refresh();
     await messages?.refresh();
@@ -78,7 +73,6 @@ export function page(vhost, name) {
       if (element.isConnected) location.replace(link("queues", vhost, name));
       return;
     }
-    drawAdvice(advice, stream, false, lagging);
     drawFacts(facts, stream);
     drawCopies(copies, stream);
     drawConsumers(consumers, stream);
@@ -90,14 +84,18 @@ export function page(vhost, name) {
     }
     const query = `page=1&page_size=${LISTED}&sort=lag&sort_reverse=true`;
     const names = stream.named_consumers > 0 && (await get(`holdfast/streams/${path(vhost, name)}/consumers?${query}`));
-    lagging = concernsOfConsumers(names ? names.items : [])
-      .slice(0, WARNINGS)
-      .map((it) => (it.page ? { ...it, what: `group ${it.queue.name} ${it.what}` } : it));
-    drawAdvice(advice, stream, false, lagging);
     drawOffsets(offsets, stream, names ? names.items : [], refresh);
+    await drawAdvice(advice, stream);
   }
   return { element, refresh, title: name, start: async () => messages?.refresh() };
 }
+
+/**
+ * The Kafka group that a named consumer stands for, or "".
+ *
+ * @param {{ name: string }} consumer
+ */
+const groupOf = ({ name }) => (name.startsWith("kafka:") ? name.slice("kafka:".length) : "");
 
 /**
  * @param {HTMLElement} card

@@ -133,7 +133,7 @@ pub(crate) fn name_of((member, client): &MemberClient) -> String {
 }
 
 /// Host and port of a client's address.
-fn host_and_port(peer: &str) -> (&str, u16) {
+pub(crate) fn host_and_port(peer: &str) -> (&str, u16) {
     let (host, port) = peer.rsplit_once(':').unwrap_or((peer, ""));
     (host.trim_matches(['[', ']']), port.parse().unwrap_or(0))
 }
@@ -182,6 +182,7 @@ fn write_connection(known: &MemberClient, names: NodeNames, out: &mut Fields) {
     out.add("protocol", || client.protocol());
     out.add("type", || "network");
     out.add("state", || if client.blocked { "blocked" } else { "running" });
+    out.add_some("hold_reason", || client.hold_reason());
     out.add("channels", || client.channels.len());
     out.add_json("client_properties", || amqp_table_json::to_json(&client.properties));
     out.add("connected_at", || client.connected_ms);

@@ -20,10 +20,21 @@ impl HiddenGroups {
         management: &Management,
         caller: &Caller,
     ) -> Result<Self, Refusal> {
+        let streams = streams.iter().filter(|_| !caller.is_monitor());
+        let groups =
+            streams.flat_map(|stream| positions_in(stream).map(|it| (stream.info.vhost.clone(), it.group.to_owned())));
+        Self::of(groups.collect(), management, caller).await
+    }
+
+    /// Each group comes after its virtual host.
+    pub(crate) async fn of(
+        groups: Vec<(String, String)>,
+        management: &Management,
+        caller: &Caller,
+    ) -> Result<Self, Refusal> {
         let mut hidden = Self::default();
-        for stream in streams.iter().filter(|_| !caller.is_monitor()) {
-            let groups = positions_in(stream).map(|it| it.group.to_owned());
-            hidden.0.entry(stream.info.vhost.clone()).or_default().extend(groups);
+        for (vhost, group) in groups.into_iter().filter(|_| !caller.is_monitor()) {
+            hidden.0.entry(vhost).or_default().insert(group);
         }
         for (vhost, groups) in &mut hidden.0 {
             let (user, vhost) = (caller.identity.clone(), vhost.clone());

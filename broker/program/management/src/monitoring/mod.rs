@@ -4,6 +4,7 @@
 pub(crate) mod archive_status;
 pub(crate) mod certificate_expiry;
 pub(crate) mod console_info;
+pub(crate) mod findings;
 pub(crate) mod health;
 pub(crate) mod nodes;
 pub(crate) mod overview;

@@ -46,6 +46,13 @@ pub(crate) fn list(items: Vec<Json>, params: &QueryParams) -> ApiResult {
     Listing::of(&params.0)?.respond(&items, |item, out| out.add_all(item))
 }
 
+/// The same for a list whose order matters. It keeps that order, unless the query has `sort`.
+pub(crate) fn ranked_list(items: Vec<Json>, params: &QueryParams) -> ApiResult {
+    let mut listing = Listing::of(&params.0)?;
+    listing.order.truncate(listing.order.len() - BY_NAME.len());
+    listing.respond(&items, |item, out| out.add_all(item))
+}
+
 /// The same for a list that may be long. `items` gets the objects when it is this request's turn, and `write` writes
 /// one of them.
 pub(crate) async fn long_list<T>(

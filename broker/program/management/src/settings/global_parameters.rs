@@ -10,7 +10,7 @@ use axum::routing::get;
 use holdfast_access::LoopbackUsers;
 use holdfast_engine::PLAIN_TEXT_PARAMETER;
 use holdfast_engine::admin::request_reply_pairs::manage;
-use holdfast_engine::admin::{GlobalParametersReport, ManagementAction};
+use holdfast_engine::admin::{FINDINGS_PARAMETER, FindingSettings, GlobalParametersReport, ManagementAction};
 use holdfast_machines::meta::CLUSTER_NAME;
 use serde_json::{Map, Value as Json, json};
 
@@ -76,6 +76,9 @@ impl Management {
             }
             LoopbackUsers::PARAMETER if LoopbackUsers::parse(&value.to_string()).is_none() => {
                 return Err(Refusal::bad(format!(r#"`{name}` must be a list of user names, such as ["guest"] or []"#)));
+            }
+            FINDINGS_PARAMETER => {
+                FindingSettings::parse(&value.to_string()).map_err(|error| Refusal::bad(error.to_string()))?;
             }
             _ => {}
         }

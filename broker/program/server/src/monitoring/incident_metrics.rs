@@ -2,7 +2,9 @@
 
 use std::fmt::{self, Write};
 
-use holdfast_engine::{Availability, Ranked, Rankings};
+use holdfast_engine::admin::{Finding, HoldReason};
+use holdfast_engine::{Availability, Metrics, Ranked, Rankings};
+use holdfast_machines::queue::DeathReason;
 
 use super::queue_metrics::escaped;
 
@@ -82,6 +84,48 @@ pub(super) fn write_rankings(out: &mut String, rankings: &Rankings) -> fmt::Resu
             let vhost = entry.vhost.as_ref().map(|it| format!("vhost=\"{}\",", escaped(it))).unwrap_or_default();
             writeln!(out, "{name}{{{vhost}{label}=\"{}\"}} {}", escaped(&entry.name), entry.value as f64 / divisor)?;
         }
+    }
+    Ok(())
+}
+
+/// The summaries stay out: they change with each scrape, and may have routing keys.
+pub(super) fn write_findings(out: &mut String, findings: &[Finding]) -> fmt::Result {
+    let name = "holdfast_finding";
+    describe(out, name, "1 for each of the worst findings of this member and of the queues that it leads")?;
+    for Finding { kind, severity, object, next_step, .. } in findings {
+        let labels = [
+            ("kind", kind.as_str()),
+            ("severity", severity.name()),
+            ("type", object.type_.name()),
+            ("vhost", &object.vhost),
+            ("name", &object.name),
+            ("next_step", next_step),
+        ];
+        let labels = labels.map(|(label, value)| format!("{label}=\"{}\"", escaped(value)));
+        writeln!(out, "{name}{{{}}} 1", labels.join(","))?;
+    }
+    Ok(())
+}
+
+pub(super) fn write_held_connections(out: &mut String, metrics: &Metrics) -> fmt::Result {
+    let name = "holdfast_connections_held";
+    describe(out, name, "Client connections that are slowed or blocked")?;
+    let mut counts = HoldReason::ALL.iter().zip(metrics.held_connections);
+    counts.try_for_each(|(reason, count)| writeln!(out, "{name}{{reason=\"{}\"}} {count}", reason.name()))
+}
+
+/// As in RabbitMQ, the strategy `disabled` counts what was dropped for want of a dead-letter exchange.
+pub(super) fn write_dead_letters(out: &mut String, metrics: &Metrics) -> fmt::Result {
+    for (reason, cause, dead_lettered) in [
+        (DeathReason::Rejected, "a consumer rejected them", metrics.dead_lettered_rejected),
+        (DeathReason::DeliveryLimit, "they exceeded the delivery limit", metrics.dead_lettered_delivery_limit),
+        (DeathReason::Expired, "their TTL expired", metrics.dead_lettered_expired),
+        (DeathReason::MaxLength, "their queue was full", metrics.dead_lettered_maxlen),
+    ] {
+        let name = format!("rabbitmq_global_messages_dead_lettered_{}", reason.as_str());
+        writeln!(out, "# HELP {name} Messages dead-lettered or dropped since {cause}.\n# TYPE {name} counter")?;
+        writeln!(out, "{name}_total {dead_lettered}")?;
+        writeln!(out, "{name}_total{{dead_letter_strategy=\"disabled\"}} {}", metrics.dropped_by_queues.of(reason))?;
     }
     Ok(())
 }

@@ -70,6 +70,7 @@ pub struct NodeMetrics {
     pub peer_traffic: Mutex<Vec<PeerTraffic>>,
     pub availability: Mutex<Option<Availability>>,
     pub rankings: Mutex<Rankings>,
+    pub findings: Mutex<Vec<holdfast_engine::admin::Finding>>,
     pub member: OnceLock<String>,
     /// Set if the member runs a canary.
     pub canary: OnceLock<crate::canary::Results>,
@@ -124,6 +125,7 @@ impl NodeMetrics {
             peer_traffic: Mutex::default(),
             availability: Mutex::default(),
             rankings: Mutex::default(),
+            findings: Mutex::default(),
             member: OnceLock::new(),
             canary: OnceLock::new(),
             cluster: OnceLock::new(),
@@ -304,6 +306,10 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     availability.iter().try_for_each(|it| super::incident_metrics::write_availability(&mut out, it))?;
     let rankings = m.rankings.lock().unwrap_or_else(PoisonError::into_inner).clone();
     super::incident_metrics::write_rankings(&mut out, &rankings)?;
+    let findings = m.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    super::incident_metrics::write_findings(&mut out, &findings)?;
+    super::incident_metrics::write_held_connections(&mut out, &m.engine())?;
+    super::incident_metrics::write_dead_letters(&mut out, &m.engine())?;
     out.push_str(END);
     out.push('\n');
     Ok(out)
@@ -635,26 +641,6 @@ impl Snapshot {
             ("rabbitmq_queues_declared", "Queues declared by clients of this member", e.queues_declared),
             ("rabbitmq_queues_created", "Queues created by clients of this member", e.queues_created),
             ("rabbitmq_queues_deleted", "Queues deleted by clients of this member", e.queues_deleted),
-            (
-                "rabbitmq_global_messages_dead_lettered_rejected",
-                "Messages dead-lettered since a consumer rejected them",
-                e.dead_lettered_rejected,
-            ),
-            (
-                "rabbitmq_global_messages_dead_lettered_delivery_limit",
-                "Messages dead-lettered since they exceeded the delivery limit",
-                e.dead_lettered_delivery_limit,
-            ),
-            (
-                "rabbitmq_global_messages_dead_lettered_expired",
-                "Messages dead-lettered since their TTL expired",
-                e.dead_lettered_expired,
-            ),
-            (
-                "rabbitmq_global_messages_dead_lettered_maxlen",
-                "Messages dead-lettered since their queue was full",
-                e.dead_lettered_maxlen,
-            ),
             ("rabbitmq_global_messages_unroutable_returned", "Unroutable messages returned", e.returned),
             ("rabbitmq_global_messages_delivered", "Messages delivered to clients", e.delivered),
             ("rabbitmq_global_messages_acknowledged", "Messages acknowledged by clients", e.acknowledged),

@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{OwnLink, OwnQueue};
+use holdfast_machines::queue::DeathReason;
 use tokio::sync::Semaphore;
 
 use crate::monitoring::metrics::{END, Endpoint, NodeMetrics, render, render_identity};
@@ -71,6 +72,11 @@ fn count(count: u64) -> Option<f64> {
     Some(count as f64)
 }
 
+/// Most queues drop nothing, and get no series.
+fn dropped(queue: &OwnQueue, reason: DeathReason) -> Option<f64> {
+    count(queue.dropped.of(reason)).filter(|messages| *messages > 0.0)
+}
+
 /// 0 without ready messages, and `None` while the age is unknown.
 fn oldest_age_s(queue: &OwnQueue) -> Option<f64> {
     count(if queue.stats.ready == 0 { 0 } else { queue.stats.oldest_age_ms? / 1000 })
@@ -94,6 +100,10 @@ const KINDS: &[Kind] = &[
     of_readers(counter(RATES, "queue_messages_delivered", |it| count(it.stats.delivered.total))),
     of_readers(counter(RATES, "queue_messages_redelivered", |it| count(it.stats.redelivered.total))),
     of_readers(counter(RATES, "queue_messages_acked", |it| count(it.stats.acknowledged.total))),
+    counter(RATES, "queue_messages_dropped_rejected", |it| dropped(it, DeathReason::Rejected)),
+    counter(RATES, "queue_messages_dropped_delivery_limit", |it| dropped(it, DeathReason::DeliveryLimit)),
+    counter(RATES, "queue_messages_dropped_expired", |it| dropped(it, DeathReason::Expired)),
+    counter(RATES, "queue_messages_dropped_maxlen", |it| dropped(it, DeathReason::MaxLength)),
 ];
 
 async fn per_object(State(asked): State<Arc<ScrapeState>>) -> Response {

@@ -437,6 +437,7 @@ impl Core {
             *metrics.peer_traffic.lock().unwrap_or_else(PoisonError::into_inner) = self.member.peer_traffic();
             *metrics.availability.lock().unwrap_or_else(PoisonError::into_inner) = self.member.availability();
             *metrics.rankings.lock().unwrap_or_else(PoisonError::into_inner) = self.member.rankings();
+            *metrics.findings.lock().unwrap_or_else(PoisonError::into_inner) = self.member.own_findings();
             *metrics.cluster_name.lock().unwrap_or_else(PoisonError::into_inner) = self.member.cluster_name();
         }
         for done in self.counting.drain(..) {
