@@ -225,6 +225,28 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 type: boolean
               observedGeneration:
@@ -546,6 +568,35 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:

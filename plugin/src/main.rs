@@ -9,6 +9,7 @@ mod chaos_drill;
 mod completion;
 mod console;
 mod export_backup_manifests;
+mod findings;
 mod kafka_commands;
 mod kube_client;
 mod kubectl_flags;
@@ -58,6 +59,8 @@ const EXIT_CODES: &str = "Exit codes: 0 success, 1 error, 2 wrong arguments, 3 f
 enum Command {
     /// Show members, queues at risk, archive and backups, and what the operator waits for
     Status(status::Arguments),
+    /// List the queues, groups and clients that are in trouble, each with its next step
+    Findings(findings::Arguments),
     /// Forward the console's port, print its credentials, and open it
     Console(console::Arguments),
     /// Stop a queue's deliveries, while publishing goes on
@@ -146,6 +149,7 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
     let connection = &Connection::open(&kubectl).await?;
     match command {
         Command::Status(arguments) => interruptible(status::run(connection, output, arguments)).await,
+        Command::Findings(arguments) => interruptible(findings::run(connection, output, arguments)).await,
         Command::Console(arguments) => interruptible(console::run(connection, output, arguments)).await,
         Command::PauseQueue(arguments) => {
             interruptible(queue_incident_commands::pause(connection, output, arguments)).await

@@ -13,6 +13,7 @@ mod connection_secrets;
 mod copied_users;
 mod declare;
 mod delete;
+mod findings;
 mod gitops_commits;
 mod kafka_acls;
 mod kafka_topics;

@@ -215,6 +215,28 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 type: boolean
               observedGeneration:
@@ -504,6 +526,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -772,6 +823,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -1095,6 +1168,35 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -1423,6 +1525,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -1805,6 +1929,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -2051,6 +2204,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -2337,6 +2512,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -2568,6 +2772,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -2847,6 +3073,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -3073,6 +3328,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -3337,6 +3614,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -3575,6 +3881,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -3850,6 +4178,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -4087,6 +4444,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -4349,6 +4728,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -4578,6 +4986,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -4836,6 +5266,35 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -5205,6 +5664,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -5657,6 +6138,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -5942,6 +6452,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -6265,6 +6797,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -6504,6 +7065,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -6781,6 +7364,35 @@ spec:
                   - vhost
                   type: object
                 type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
+                  type: object
+                type: array
               grantPending:
                 description: "Virtual hosts: the operator is creating it, and has yet to give the default user permissions."
                 type: boolean
@@ -7010,6 +7622,28 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                items:
+                  properties:
+                    advice:
+                      type: string
+                    kind:
+                      type: string
+                    reader:
+                      nullable: true
+                      type: string
+                    severity:
+                      type: string
+                    since:
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:
@@ -7269,6 +7903,35 @@ spec:
                   required:
                   - name
                   - vhost
+                  type: object
+                type: array
+              findings:
+                description: "Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition."
+                items:
+                  description: A finding of the brokers.
+                  properties:
+                    advice:
+                      description: What to do.
+                      type: string
+                    kind:
+                      description: Such as `redelivery-loop`.
+                      type: string
+                    reader:
+                      description: The consumer group or named consumer that it concerns.
+                      nullable: true
+                      type: string
+                    severity:
+                      description: "`notice`, `warning` or `critical`."
+                      type: string
+                    since:
+                      description: When it was first found.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - advice
+                  - kind
+                  - severity
                   type: object
                 type: array
               grantPending:

@@ -66,6 +66,7 @@ struct Responses {
     /// Members without an answer whose pod is Ready. The cause may be on the way there, such as a slow API server.
     unreached: BTreeSet<String>,
     links_down: Option<Vec<Link>>,
+    findings: Option<Vec<serde_json::Value>>,
 }
 
 impl Responses {
@@ -136,12 +137,14 @@ async fn ask(connection: &Connection, names: &Names, pods: &[Pod]) -> Result<Res
     if let Some((broker, _)) = answered.iter().find(|(_, answer)| answer.health.members.len() > answered.len()) {
         queues = broker.ask(calls::GetQueues { limit: ALL }).await.map(|reply| reply.queues).unwrap_or_default();
     }
-    let mut links_down = None;
+    let (mut links_down, mut findings) = (None, None);
     if let Some((broker, _)) = answered.iter().find(|(_, answer)| answer.health.quorum) {
         links_down = shovel_federation_status::down(broker).await.inspect_err(|error| warn(&format!("{error:#}"))).ok();
+        findings =
+            crate::findings::of_cluster(broker).await.inspect_err(|error| warn(&format!("{error:#}"))).ok().flatten();
     }
     let answers = asked.into_iter().map(|it| it.map(|(_, answer)| answer).map_err(|error| format!("{error:#}")));
-    Ok(Responses { queues, links_down, ..Responses::of(running.into_iter().zip(answers).collect(), pods) })
+    Ok(Responses { queues, links_down, findings, ..Responses::of(running.into_iter().zip(answers).collect(), pods) })
 }
 
 async fn ask_member(brokers: &Brokers, pod: &str) -> Result<(Broker, MemberResponse)> {

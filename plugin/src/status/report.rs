@@ -42,6 +42,8 @@ pub struct Report {
     pub queues_at_risk: Vec<QueueAtRisk>,
     /// None if no member could list the links.
     pub links_down: Option<Vec<Link>>,
+    /// As the management API lists them. They do not affect `well`. None if no member could list them.
+    pub findings: Option<Vec<serde_json::Value>>,
     /// Why the members were not asked.
     pub not_asked: Option<String>,
     pub archive: Option<ClusterArchiveStatus>,
@@ -108,6 +110,7 @@ pub(super) fn of(facts: &Facts) -> Report {
         queues,
         queues_at_risk,
         links_down: answers.and_then(|answers| answers.links_down.clone()),
+        findings: answers.and_then(|answers| answers.findings.clone()),
         not_asked: facts.answers.as_ref().err().cloned(),
         last_backup: last_backup(facts),
         next_backup: schedules.filter_map(|it| it.status.as_ref()?.next_schedule_time.clone()).min(),

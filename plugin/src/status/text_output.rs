@@ -50,6 +50,10 @@ pub fn of(report: &Report, now: Timestamp) -> String {
         (!report.members.is_empty()).then(|| table(&header, report.members.iter().map(member))),
         list("Queues at risk", at_risk),
         list("Links that are down", report.links_down.as_deref().unwrap_or_default().iter().map(ToString::to_string)),
+        list(
+            "Findings (`kubectl holdfast findings` has the next steps)",
+            report.findings.as_deref().unwrap_or_default().iter().map(crate::findings::headline),
+        ),
         list("Problems", report.problems.iter().map(said)),
         list("The operator waits for", report.waits_for.iter().map(said)),
     ];

@@ -164,10 +164,30 @@ pub struct TopologyStatus {
     /// Shovels: the queues that the shovel declared because they were missing. A Queue object may replace them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub declared_queues: Vec<DeclaredQueue>,
+    /// Queues and topics: what the brokers find wrong with the applications that use them. It changes no condition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<TopologyFinding>,
     /// The conditions of the object, such as Ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+}
+
+/// A finding of the brokers.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+pub struct TopologyFinding {
+    /// Such as `redelivery-loop`.
+    pub kind: String,
+    /// `notice`, `warning` or `critical`.
+    pub severity: String,
+    /// The consumer group or named consumer that it concerns.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reader: Option<String>,
+    /// When it was first found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<k8s_openapi::apimachinery::pkg::apis::meta::v1::Time>,
+    /// What to do.
+    pub advice: String,
 }
 
 /// A queue of the cluster.

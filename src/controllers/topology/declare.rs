@@ -15,6 +15,7 @@ use serde_json::json;
 use super::{
     Pass, SOON,
     compact_resource::{Stage, TopologyResource},
+    findings_status::Findings,
     kinds::{
         Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, limits_conversion::WITH_QUOTAS, path,
     },
@@ -373,6 +374,12 @@ impl<'w> StageContext<'w> {
             yielding_generation: None,
             ..wanted.status(self.cluster)
         };
+        let object = &*wanted.object.broker_object;
+        if (key.listing == Listing::Queues || object.is_partitioned())
+            && let Some(findings) = self.pass.findings.get_or_init(|| Findings::read(self.pass, self.cluster)).await
+        {
+            status.findings = findings.of(object);
+        }
         // A queue that has had an object is never replaced.
         status.declared_queues.retain(|queue| {
             let (key, queues) = (Key::of_queue(&queue.vhost, &queue.name), self.pass.of_stage(Stage::Queues));

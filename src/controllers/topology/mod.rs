@@ -20,6 +20,7 @@
 //! | `permission_user_change` | permissions whose user has changed |
 //! | `tombstones` | deleted objects that still matter |
 //! | `shovel_queue_creation_order`, `shovel_federation_status` | the queues that a shovel declares; whether links run |
+//! | `findings_status` | what the brokers have found about a queue or topic |
 //! | `stalled_resources_metric` | the number of stalled objects |
 //! | `operator_users` | the users that the operator acts as |
 //! | `secret_cache`, `user_credentials` | Secrets that objects name; a user's password and connection Secret |
@@ -50,6 +51,7 @@ mod compact_resource;
 mod declare;
 mod delayed_deletion;
 mod delete;
+mod findings_status;
 pub mod kinds;
 mod management_client;
 mod missing_references;
@@ -122,6 +124,8 @@ struct Pass<'a> {
     /// The requests for single objects that got no answer.
     unanswered: Mutex<usize>,
     next_within: Mutex<Duration>,
+    /// Read once, if an object needs them.
+    findings: tokio::sync::OnceCell<Option<findings_status::Findings>>,
 }
 
 impl Reconciler {
@@ -153,6 +157,7 @@ impl Reconciler {
             changed: Mutex::default(),
             unanswered: Mutex::default(),
             next_within: Mutex::new(IDLE_INTERVAL),
+            findings: Default::default(),
         };
         if !matches!(availability, Availability::OfAnotherOperator) {
             redirect_copied_user_secrets::redirect(&pass).await?;

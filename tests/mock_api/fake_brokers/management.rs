@@ -56,7 +56,9 @@ impl BrokerObjects {
             let parts: Vec<&str> = path.split('/').collect();
             let is_list = match parts[..] {
                 ["queues", vhost] => self.rows.contains_key(&format!("vhosts/{vhost}")),
-                _ => matches!(parts[..], [_] | ["parameters", _] | ["bindings", ..] | ["holdfast", "acls"]),
+                _ => {
+                    matches!(parts[..], [_] | ["parameters", _] | ["bindings", ..] | ["holdfast", "acls" | "findings"])
+                }
             };
             let below = format!("{path}/");
             let rows = self.rows.iter().filter(|(at, _)| at.starts_with(&below));

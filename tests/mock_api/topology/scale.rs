@@ -60,7 +60,8 @@ async fn two_thousand_objects_cost_three_writes_each_and_none_at_rest() {
         assert_eq!(site.follow_with(&objects).await.expect("a pass"), Duration::from_secs(30));
     }
     let listings = counted(site.brokers.take_reads());
-    let expected = ["bindings", "exchanges", "permissions", "queues", "users", "vhost-limits", "vhosts"];
+    let expected =
+        ["bindings", "exchanges", "holdfast/findings", "permissions", "queues", "users", "vhost-limits", "vhosts"];
     assert_eq!(listings, expected.map(|listing| (listing.to_owned(), 2)).into());
     assert_eq!(site.changes(), (Vec::new(), sent));
     let calls = counted(std::mem::take(&mut *calls.lock().expect("calls")));
