@@ -9,6 +9,25 @@ groups:
   - record: messagequeuecluster:holdfast_further_replicas:sum
     expr: messagequeuecluster:holdfast_groups:sum - messagequeuecluster:holdfast_groups_leading:sum
 
+- name: holdfast-findings
+  rules:
+  # The brokers have waited already, so it needs no `for`. The range bridges a change of leader. The kinds that are left
+  # out have alerts of their own.
+  - alert: HoldfastFinding
+    expr: |
+      max by (namespace, messagequeuecluster, kind, severity, type, vhost, name, next_step) (
+        holdfast_finding{severity!="notice", kind!~"quorum-lost|publishers-blocked"}
+        or max_over_time(holdfast_finding{severity!="notice", kind!~"quorum-lost|publishers-blocked"}[45s])
+      )
+    annotations:
+      summary: >-
+        {{ $labels.kind }}: {{ $labels.type }} {{ $labels.name }} in virtual host {{ $labels.vhost }} of cluster
+        {{ $labels.namespace }}/{{ $labels.messagequeuecluster }}
+      description: >-
+        `kubectl holdfast findings {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` has the figures, the client and
+        the advice. See docs/findings.md#{{ $labels.kind }}.
+      next_step: kubectl exec -n {{ $labels.namespace }} svc/{{ $labels.messagequeuecluster }} -- {{ $labels.next_step }}
+
 - name: holdfast-clusters
   rules:
   # Fires if the operator finds no majority, if at least half of the members cannot be scraped, or if requests of
