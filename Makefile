@@ -157,6 +157,7 @@ test-chart test-python: TESTED += holdfast-operator kubectl-holdfast
 test-arm64 test-lifecycle test-python: TESTED += holdfast-ledger
 test-levels test-python: TESTED += holdfast-e2e holdfast-drill holdfast-sim
 test-tutorials: BUILD = try
+test-incidents: FLAGS += -s
 test-packaging: shell-image
 test-arm64: arm64
 test-%: ## pytest for kafka, mqtt, console, chart…; CASE=… BROKER=…

@@ -13,6 +13,7 @@ from deployment import TIMEOUT_S, Deployment
 from identity import Site
 from inputs import INPUTS, KEYS, body
 from outputs import OUTPUTS
+from regions import findings_that_alert
 from servers import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("haproxy")]
@@ -77,6 +78,8 @@ class Trial:
         assert has_all, f"{situation}, and these orders are not processed: {sorted(self.due - self.processed)}. See {self.deployment.log}"
         repeated = self.repeats(self.due)
         assert not (repeated and self.application.exactly_once), f"{situation}, and these orders were processed again: {repeated}"
+        alerts = [it for member in self.deployment.serving.members for it in findings_that_alert(member.metrics())]
+        assert not alerts, f"{situation}, and these findings alert although the application works: {alerts}"
         counts = f"{self.sent} orders, {len(repeated)} repeated, {self.deployment.restarts} exits"
         print(f"{time.monotonic() - self.began:4.0f} s  {situation}: {counts}", flush=True)
 

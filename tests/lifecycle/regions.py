@@ -1,6 +1,7 @@
 """Clusters that run from configuration files, and the load balancer in front of them."""
 
 import json
+import re
 import ssl
 import subprocess
 import urllib.request
@@ -21,6 +22,12 @@ def issue_certificate(site: Site) -> dict[str, str]:
     signed = f"-CA tls.crt -CAkey tls.key -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:localhost,IP:{HOST}"
     subprocess.run(f"{request} {signed}".split(), cwd=site.folder, check=True, capture_output=True)
     return {"ca": str(site.ca), "cert": f"{site.folder}/member.crt", "key": f"{site.folder}/member.key"}
+
+
+def findings_that_alert(metrics: str) -> list[str]:
+    """As the alert HoldfastFinding selects them."""
+    series = re.findall(r'^holdfast_finding\{(kind="([^"]+)",severity="(?!notice).*)\} 1$', metrics, re.MULTILINE)
+    return [labels for labels, kind in series if kind not in ("quorum-lost", "publishers-blocked")]
 
 
 class Member:
@@ -71,6 +78,10 @@ class Member:
         with suppress(OSError):
             return self.admin("health")
         return None
+
+    def metrics(self) -> str:
+        with self.opener.open(f"http://{self.addresses['http']}/metrics", timeout=PATIENCE_S) as response:
+            return response.read().decode()
 
     def has_caught_up(self) -> bool:
         health = self.health()

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from flows import Flow
 from meters import TICKS_PER_S, resident_mib
-from regions import Member
+from regions import Member, findings_that_alert
 from samples import MIB, Recorder, Sample, Series
 
 EVERY_S = 5
@@ -77,7 +77,10 @@ class Monitor:
             self.recorder.sample(Series.MACHINE_SYNC, "test", 1000 * (time.monotonic() - began))
 
     def sample_member(self, member: Member) -> None:
-        metrics = {name: float(value) for name, value in re.findall(r"^(\w+) (\S+)$", get(member, "/metrics") or "", re.MULTILINE)}
+        page = get(member, "/metrics") or ""
+        for finding in findings_that_alert(page):
+            self.report_once(f"a finding alerts: {finding}")
+        metrics = {name: float(value) for name, value in re.findall(r"^(\w+) (\S+)$", page, re.MULTILINE)}
         for name in MUST_BE_ZERO:
             if metrics.get(name):
                 self.report_once(f"{name} of {member.name} is above 0")

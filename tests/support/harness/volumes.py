@@ -38,13 +38,14 @@ class SmallVolumes:
 
     def start_member(self) -> None:
         at = len(self.pids)
-        addresses = {name: f"127.0.0.1:{servers.free_port()}" for name in ("amqp", "peer", "admin", "management")}
+        addresses = {name: f"127.0.0.1:{servers.free_port()}" for name in ("amqp", "peer", "admin", "management", "http", "kafka")}
         volume, config = self.folder / f"m{at}", self.folder / f"m{at}.yaml"
         volume.mkdir()
         settings = {
             "member": {"name": f"m{at}", "zone": f"zone-{at % 3}"},
             "dataDir": f"{volume}/data",
-            "listeners": {"amqps": "off", "http": "off"} | {name: addresses[name] for name in ("amqp", "peer", "admin")},
+            "listeners": {"amqps": "off"} | {name: addresses[name] for name in ("amqp", "peer", "admin", "http")},
+            "clients": {"anonymousUser": "guest", "listeners": {"kafka": {"listen": addresses["kafka"], "anonymousUser": "guest"}}},
             "management": {"listen": addresses["management"]},
             "advertise": {"peer": addresses["peer"]},
             "avoidSlowMembers": False,

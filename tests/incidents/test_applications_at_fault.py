@@ -1,0 +1,216 @@
+"""Replays the incidents that need no small volumes. They run at once, and beside healthy habits, which must not alert."""
+
+import contextlib
+import itertools
+import os
+import signal
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+from threading import Event
+
+import paho.mqtt.client as mqtt
+import pika
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from harness import brokers
+from harness.brokers import PATIENCE, Holdfast
+from replay import Watch, prometheus, running
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("prometheus")]
+
+# It must reach the shell as one word.
+POISONED = "bills'; echo $HOME"
+CLIENT = "guest@127.0.0.1"
+
+
+class Applications:
+    def __init__(self, cluster: Holdfast) -> None:
+        self.cluster = cluster
+        self.kafka = {"bootstrap.servers": cluster.members()[0]["kafka"]}
+
+    def create_topic(self, name: str, **config: str) -> None:
+        admin = AdminClient(self.kafka)
+        admin.create_topics([NewTopic(name, 1, config=config)])[name].result(PATIENCE)
+
+    def commit(self, group: str, topic: str, offset: int) -> None:
+        with contextlib.closing(Consumer(self.kafka | {"group.id": group})) as consumer:
+            consumer.commit(offsets=[TopicPartition(topic, 0, offset)], asynchronous=False)
+
+    def crash_on_a_message(self, stop: Event) -> None:
+        self.cluster.declare("/", POISONED)
+        self.cluster.publish("/", POISONED, ["bad", *["good"] * 100])
+        while not stop.wait(1):
+            with self.cluster.channel() as channel:
+                channel.basic_qos(prefetch_count=1)
+                next(channel.consume(POISONED, inactivity_timeout=1))
+                channel.close()
+
+    def requeue_in_a_loop(self, stop: Event) -> None:
+        self.cluster.declare("/", "loop")
+        self.cluster.publish("/", "loop", ["bad"])
+        with self.cluster.channel() as channel:
+            for method, _, _ in itertools.takewhile(lambda _: not stop.wait(0.02), channel.consume("loop", inactivity_timeout=1)):
+                channel.basic_nack(method.delivery_tag)
+
+    def outrun_a_group(self, stop: Event) -> None:
+        self.create_topic("clicks", **{"retention.bytes": str(1 << 20)})
+        self.commit("analytics", "clicks", 1)
+        producer = Producer(self.kafka)
+        while not stop.wait(0.01):
+            producer.produce("clicks", os.urandom(1024))
+        producer.flush(PATIENCE)
+
+    def leak_producers(self, stop: Event) -> None:
+        while not stop.wait(0.05):
+            producer = Producer(self.kafka | {"enable.idempotence": True, "client.id": "leaky"})
+            producer.list_topics("audit", PATIENCE)
+            producer.produce("audit", b"m")
+            producer.flush(PATIENCE)
+
+    def connect_for_each_message(self, stop: Event) -> None:
+        while not stop.wait(0.02):
+            with self.cluster.channel() as channel:
+                channel.queue_declare("visits", durable=True)
+                channel.basic_publish("", "visits", b"m")
+
+    def lose_messages(self, stop: Event) -> None:
+        self.cluster.api("PUT", "policies", "/", "short", body={"pattern": "^mails$", "definition": {"max-length": 5}})
+        with self.cluster.channel() as channel:
+            channel.exchange_declare("orders", "direct", durable=True)
+            channel.queue_declare("mails", durable=True)
+            channel.queue_bind("mails", "orders", "order.craeted")
+            while not stop.wait(0.1):
+                channel.basic_publish("orders", "order.created", b"m")
+                channel.basic_publish("", "mails", b"m")
+
+    def be_healthy(self, stop: Event) -> None:
+        """A long job, retries with a TTL, events that expire, MQTT without subscribers, an abandoned group, and a batch."""
+        self.create_topic("logs")
+        self.commit("abandoned", "logs", 0)
+        producer = Producer(self.kafka)
+        self.cluster.declare("/", "jobs")
+        self.cluster.declare("/", "retries", {"x-message-ttl": 1000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "jobs"})
+        self.cluster.declare("/", "events", {"x-message-ttl": 1000})
+        self.cluster.publish("/", "jobs", ["long"])
+        sensor = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2)
+        sensor.connect("127.0.0.1", self.cluster.listeners()["mqtt"], keepalive=0)
+        with self.cluster.channel() as channel, contextlib.suppress(pika.exceptions.ConnectionClosedByBroker):
+            channel.basic_qos(prefetch_count=1)
+            next(channel.consume("jobs"))
+            while not stop.is_set():
+                for queue in "retries", "events", *["jobs"] * 20:
+                    channel.basic_publish("", queue, bytes(1024))
+                producer.produce("logs", b"m")
+                sensor.publish("sensors/1", b"m")
+                channel.connection.sleep(0.5)
+        producer.flush(PATIENCE)
+
+
+@contextlib.contextmanager
+def watched(folder: Path) -> Iterator[Watch]:
+    with brokers.new_holdfast(folder.name, 3, ["--listeners=mqtt"]) as cluster, prometheus(folder, [it["http"] for it in cluster.members()]) as address:
+        yield Watch(cluster, address, Path(cluster.members()[0]["config"]))
+
+
+@pytest.fixture(scope="class")
+def watch(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Watch]:
+    with watched(tmp_path_factory.mktemp("at-once")) as watch:
+        apps = Applications(watch.broker)
+        apps.create_topic("audit")
+        faults = apps.crash_on_a_message, apps.requeue_in_a_loop, apps.outrun_a_group, apps.connect_for_each_message, apps.lose_messages
+        with running(*faults, *[apps.leak_producers] * 4, apps.be_healthy):
+            yield watch
+
+
+class TestAllAtOnce:
+    def test_1_a_message_crashes_its_consumer(self, watch: Watch) -> None:
+        assert watch.named("redelivery-loop", POISONED, alerts=True)["client"]["connection"]
+        annotations = watch.alerts["redelivery-loop", POISONED]["annotations"]
+        assert POISONED in annotations["summary"] and "#redelivery-loop" in annotations["description"]
+        watch.paste(annotations["next_step"].removeprefix("kubectl exec -n shop svc/orders -- "))
+        assert watch.broker.api("GET", "queues", "/", POISONED)["paused"]
+
+    def test_2_a_message_is_requeued_in_a_loop(self, watch: Watch) -> None:
+        finding = watch.named("redelivery-loop", "loop", alerts=True)
+        assert watch.broker.api("GET", "connections", finding["client"]["connection"])["message_stats"]["deliver"] > 10
+
+    def test_3_retention_overtakes_a_group(self, watch: Watch) -> None:
+        finding = watch.named("retention-loss", "analytics", alerts=True)
+        first = watch.broker.api("GET", "queues", "/", finding["stream"])["first_offset"]
+        assert finding["topic"] == "clicks" and 0 < finding["figures"]["lost"] < first
+
+    def test_4_producers_leak(self, watch: Watch) -> None:
+        assert watch.named("producer-leak", CLIENT, alerts=True)["client"]["name"] == "leaky"
+
+    def test_5_a_client_connects_for_each_message(self, watch: Watch) -> None:
+        assert watch.named("connection-churn", CLIENT, alerts=False)["severity"] == "notice"
+
+    def test_6_a_policy_drops_messages(self, watch: Watch) -> None:
+        assert watch.named("messages-dropped", "mails", alerts=False)["figures"]["maxlen"] > 0
+        pages = (urllib.request.urlopen(f"http://{it['http']}/metrics/per-object").read().decode() for it in watch.broker.members())
+        series = {name for page in pages for name, _, value in (line.rpartition(" ") for line in page.splitlines()) if value != "0"}
+        assert 'rabbitmq_global_messages_dead_lettered_maxlen_total{dead_letter_strategy="disabled"}' in series
+        assert 'rabbitmq_queue_messages_dropped_maxlen_total{vhost="/",queue="mails"}' in series
+        assert not any("order.cr" in it for it in series)
+
+    def test_7_each_user_sees_only_their_own(self, watch: Watch) -> None:
+        watch.named("unroutable", "orders", alerts=False)
+        for user in "insider", "stranger":
+            watch.broker.api("PUT", "users", user, body={"password": "secret", "tags": "management"})
+        watch.broker.api("PUT", "permissions", "/", "insider", body={"configure": "", "write": "", "read": "^loop$"})
+        assert watch.broker.ask("GET", "holdfast", "findings", login="stranger:secret") == (200, [])
+        assert watch.broker.ask("GET", "holdfast", "findings", "/", login="stranger:secret")[0] == 401
+        _, seen = watch.broker.ask("GET", "holdfast", "findings", login="insider:secret")
+        assert {it["type"] for it in seen} - {"topic"} == {"queue", "exchange"} and not any(it["client"] for it in seen)
+
+    def test_8_a_binding_has_the_wrong_key(self, watch: Watch) -> None:
+        finding = watch.named("unroutable", "orders", alerts=False)
+        assert "'order.craeted'" in finding["summary"] and finding["client"]["routing_key"] == "order.created"
+        for _ in range(2):
+            watch.paste(finding["next_step"])
+        watch.wait("the end", lambda: ("unroutable", "orders") not in watch.findings)
+        assert watch.broker.ready("/", "unroutable.orders")
+
+    def test_9_healthy_habits_have_not_alerted_and_each_next_step_runs(self, watch: Watch) -> None:
+        watch.named("stuck-consumer", "jobs", alerts=False)
+        assert {name for _, name in watch.alerted_s} == {POISONED, "loop", "analytics", CLIENT}
+        severities = [it["severity"] for it in watch.findings.values()]
+        assert severities == sorted(severities, key=["critical", "warning", "notice"].index)
+        assert "stuck-consumer" in watch.paste("rabbitmqctl list_findings")
+        watch.paste("""rabbitmqctl set_global_parameter findings '[{"pattern": "^loop$", "mute": ["all"]}]'""")
+        watch.wait("the mute", lambda: ("redelivery-loop", "loop") not in watch.findings)
+        assert "loop\ttrue" in watch.paste("rabbitmqctl list_findings --muted name muted")
+        for finding in watch.findings.values():
+            if "pause_queue" not in finding["next_step"]:
+                watch.paste(finding["next_step"])
+
+
+def test_readers_loop_over_a_topic(tmp_path: Path) -> None:
+    def read_again_and_again(stop: Event) -> None:
+        with contextlib.closing(Consumer(apps.kafka | {"group.id": "none", "client.id": "looper", "enable.auto.commit": False})) as consumer:
+            while not stop.is_set():
+                consumer.assign([TopicPartition("large", 0, 0)])
+                consumer.consume(2000, 1)
+
+    with watched(tmp_path) as watch:
+        apps = Applications(watch.broker)
+        apps.create_topic("large")
+        producer = Producer(apps.kafka)
+        for _ in range(2000):
+            producer.produce("large", os.urandom(10_000))
+        assert producer.flush(PATIENCE) == 0
+        with running(*[read_again_and_again] * 3):
+            assert watch.named("heavy-reader", CLIENT, alerts=False)["client"]["name"] == "looper"
+
+
+def test_members_are_lost(tmp_path: Path) -> None:
+    with watched(tmp_path) as watch, contextlib.ExitStack() as ending:
+        watch.broker.declare("/", "q")
+        for at, kind, name in (2, "member-unreachable", "dev-2"), (1, "quorum-lost", "dev-1 and dev-2"):
+            pid = watch.broker.members()[at]["pid"]
+            os.kill(pid, signal.SIGSTOP)
+            ending.callback(os.kill, pid, signal.SIGCONT)
+            watch.named(kind, name, alerts=False)

@@ -1,0 +1,95 @@
+"""Replays the incidents in which a backlog fills the volumes."""
+
+import contextlib
+import os
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from threading import Event
+
+import pika
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from harness.brokers import PATIENCE, RUN, Broker
+from harness.volumes import SmallVolumes
+from replay import Application, Watch, prometheus, running
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("root", "prometheus")]
+
+VOLUME_MIB = 128
+BODY = os.urandom(64 << 10)
+PAUSE_S = 0.1
+
+
+@pytest.fixture
+def members(tmp_path: Path) -> Iterator[SmallVolumes]:
+    with contextlib.ExitStack() as ending:
+        yield SmallVolumes(RUN.program, tmp_path, VOLUME_MIB, ending)
+
+
+@pytest.fixture
+def watch(members: SmallVolumes) -> Iterator[Watch]:
+    broker = members.grow_to(3)
+    with prometheus(members.folder, [it["http"] for it in members.addresses]) as address:
+        yield Watch(broker, address, members.folder / "m0.yaml")
+
+
+def publisher(broker: Broker, vhost: str, exchange: str, key: Callable[[int], str]) -> Application:
+    def publish(stop: Event) -> None:
+        parameters = pika.URLParameters(f"{broker.uri(vhost)}?heartbeat=0&blocked_connection_timeout=3")
+        at_limit = pika.exceptions.ConnectionBlockedTimeout, pika.exceptions.NackError
+        with contextlib.suppress(*at_limit), pika.BlockingConnection(parameters) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            for number, _ in enumerate(iter(lambda: stop.wait(PAUSE_S), True)):
+                channel.basic_publish(exchange, key(number), BODY)
+
+    return publish
+
+
+def test_one_consumer_of_a_fan_out_never_acknowledges(members: SmallVolumes, watch: Watch) -> None:
+    def consume(stop: Event) -> None:
+        with watch.broker.channel() as channel:
+            channel.basic_consume("stuck", lambda *_: None)
+            channel.basic_consume("healthy", lambda *_: None, auto_ack=True)
+            while not stop.is_set():
+                channel.connection.sleep(0.2)
+
+    for queue in "stuck", "healthy":
+        watch.broker.declare("/", queue)
+        watch.broker.api("POST", "bindings", "/", "e", "amq.fanout", "q", queue, body={})
+    with running(consume, publisher(watch.broker, "/", "amq.fanout", str)):
+        assert watch.named("disk-filling", "stuck", alerts=True)["client"]["connection"]
+        assert not members.full_members() and list(watch.alerts) == [("disk-filling", "stuck")]
+
+
+def test_a_topic_fills_the_volumes_and_all_members_are_killed(members: SmallVolumes, watch: Watch) -> None:
+    kafka = {"bootstrap.servers": members.addresses[0]["kafka"]}
+    admin = AdminClient(kafka)
+    admin.create_topics([NewTopic("clicks", 6)])["clicks"].result(PATIENCE)
+    producer = Producer(kafka | {"message.timeout.ms": 2000})
+    while not members.full_members():
+        for partition in range(6):
+            producer.produce("clicks", BODY, partition=partition)
+        producer.flush(PATIENCE)
+    for step in members.kill, members.run:
+        for at in range(3):
+            step(at)
+    members.grow_to(3)
+    assert watch.named("disk-filling", "clicks", alerts=True)["type"] == "topic"
+
+
+def test_the_backlog_of_one_tenant_gets_a_quota(members: SmallVolumes, watch: Watch) -> None:
+    watch.broker.declare("/", "neighbour")
+    watch.broker.api("PUT", "vhosts", "tenant")
+    watch.broker.api("PUT", "permissions", "tenant", "guest", body=dict.fromkeys(["configure", "write", "read"], ".*"))
+    watch.broker.api("PUT", "vhost-limits", "tenant", "max-queues", body={"value": 50})
+    for number in range(8):
+        watch.broker.declare("tenant", f"q{number}")
+    with running(publisher(watch.broker, "tenant", "", lambda number: f"q{number % 8}")):
+        watch.paste(watch.named("disk-filling", "tenant", alerts=True)["next_step"])
+        watch.wait("the end", lambda: ("disk-filling", "tenant") not in watch.findings)
+    assert watch.broker.api("GET", "vhost-limits", "tenant")[0]["value"] == {"max-queues": 50, "max-stored-bytes": VOLUME_MIB << 19}
+    assert not members.full_members()
+    watch.broker.publish("/", "neighbour", [BODY])
