@@ -114,6 +114,15 @@ pub(super) fn write_held_connections(out: &mut String, metrics: &Metrics) -> fmt
     counts.try_for_each(|(reason, count)| writeln!(out, "{name}{{reason=\"{}\"}} {count}", reason.name()))
 }
 
+fn dead_letter_counter(reason: DeathReason) -> &'static str {
+    match reason {
+        DeathReason::Rejected => "rabbitmq_global_messages_dead_lettered_rejected",
+        DeathReason::DeliveryLimit => "rabbitmq_global_messages_dead_lettered_delivery_limit",
+        DeathReason::Expired => "rabbitmq_global_messages_dead_lettered_expired",
+        DeathReason::MaxLength => "rabbitmq_global_messages_dead_lettered_maxlen",
+    }
+}
+
 /// As in RabbitMQ, the strategy `disabled` counts what was dropped for want of a dead-letter exchange.
 pub(super) fn write_dead_letters(out: &mut String, metrics: &Metrics) -> fmt::Result {
     for (reason, cause, dead_lettered) in [
@@ -122,7 +131,7 @@ pub(super) fn write_dead_letters(out: &mut String, metrics: &Metrics) -> fmt::Re
         (DeathReason::Expired, "their TTL expired", metrics.dead_lettered_expired),
         (DeathReason::MaxLength, "their queue was full", metrics.dead_lettered_maxlen),
     ] {
-        let name = format!("rabbitmq_global_messages_dead_lettered_{}", reason.as_str());
+        let name = dead_letter_counter(reason);
         writeln!(out, "# HELP {name} Messages dead-lettered or dropped since {cause}.\n# TYPE {name} counter")?;
         writeln!(out, "{name}_total {dead_lettered}")?;
         writeln!(out, "{name}_total{{dead_letter_strategy=\"disabled\"}} {}", metrics.dropped_by_queues.of(reason))?;
