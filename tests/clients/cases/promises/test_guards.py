@@ -347,7 +347,7 @@ class Worker(Guard):
                 way(client)
 
         def counts() -> list[int]:
-            return [self.tenant.get("queues", name)[count] for name in (jobs, "q") for count in ("messages_ready", "messages_unacknowledged")]
+            return [self.tenant.get("queues", name).get(count) for name in (jobs, "q") for count in ("messages_ready", "messages_unacknowledged")]
 
         until("the result, or else the job", lambda: counts() == ([0, 0, 1, 0] if self.is_done else [1, 0, 0, 0]), TIMEOUT)
 
