@@ -40,6 +40,7 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
         ),
         (template.settings.queue_limit.is_some(), "limits.queues", "queueLimit"),
         (cluster.has_team_limits, "limits in topology", "quotas"),
+        (cluster.has_team_read_quotas, "limits.readBytesPerSecond in topology", "readQuotas"),
         (template.settings.compression.is_some(), "replication.compression", "peerCompression"),
         (cluster.health.avoid_slow_members.is_some(), "health.avoidSlowMembers", holdfast_admin::SLOW_MEMBERS_FEATURE),
         (template.settings.audit.is_some(), "audit", "audit"),

@@ -110,6 +110,7 @@ pub struct ValidatedCluster {
     /// `shovels.resumeAfterRestore`. A cluster that verifies a backup never resumes its links.
     pub resumes_links: bool,
     pub has_team_limits: bool,
+    pub has_team_read_quotas: bool,
     pub deferred: DeferredChanges,
     pub places: MemberZones,
     pub archives: Archives,
@@ -341,6 +342,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             skips_preflight: mqc.annotations().get(SKIP_PREFLIGHT_ANNOTATION).is_some_and(|it| it == "true"),
             proves_backup,
             has_team_limits: mqc.spec.has_team_limits(),
+            has_team_read_quotas: mqc.spec.has_team_read_quotas(),
             resumes_links: !proves_backup && mqc.spec.shovels.as_ref().is_some_and(|it| it.resume_after_restore),
         })
     });

@@ -301,7 +301,11 @@ impl Member {
             any |= self.take_to_self();
             any |= self.drain_host();
             self.after_replay();
-            self.clients.publishers.quotas.follow_metadata(&self.cluster, &self.cx);
+            self.clients.publishers.quotas.follow_metadata(
+                &mut self.clients.connections.reads,
+                &self.cluster,
+                &self.cx,
+            );
             self.cluster.begin_to_compare_clocks(&mut self.cx);
             self.adopt_groups();
             any |= self.backup_recovery.archive.flush(&mut self.cluster, &mut self.cx);

@@ -463,7 +463,7 @@ groups:
     annotations:
       summary: "A virtual host or user of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} uses {{ $value | humanizePercentage }} of its quota {{ $labels.quota }}"
       description: >-
-        At 100 %, its publishers are throttled. The console's page Connections shows who publishes. Publish less, or raise the quota.
+        At 100 %, its publishers or readers are throttled. The console's page Connections shows who they are. Slow them down, or raise the quota.
 
 - name: holdfast-operator
   rules:

@@ -119,11 +119,19 @@ impl MessageQueueClusterSpec {
         self.topology.as_ref()?.namespaces.iter().find(|team| team.name == namespace).map(|team| team.vhosts.as_slice())
     }
 
-    pub fn has_team_limits(&self) -> bool {
-        self.topology.as_ref().is_some_and(|topology| {
-            topology.namespaces.iter().any(|team| team.limits.is_some())
-                || topology.selected_namespaces.as_ref().is_some_and(|selected| selected.limits.is_some())
+    fn team_limits(&self) -> impl Iterator<Item = &super::topology::VhostLimits> {
+        self.topology.iter().flat_map(|topology| {
+            let selected = topology.selected_namespaces.iter().map(|selected| &selected.limits);
+            topology.namespaces.iter().map(|team| &team.limits).chain(selected).flatten()
         })
+    }
+
+    pub fn has_team_limits(&self) -> bool {
+        self.team_limits().next().is_some()
+    }
+
+    pub fn has_team_read_quotas(&self) -> bool {
+        self.team_limits().any(|limits| limits.rates.read_bytes_per_second.is_some())
     }
 
     /// `enablePDB`, or its default.

@@ -17,7 +17,9 @@ use super::{
     compact_resource::{Stage, TopologyResource},
     findings_status::Findings,
     kinds::{
-        Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, limits_conversion::WITH_QUOTAS, path,
+        Comparison, Inputs, Key, Listed, Listing, Password, Request, Source,
+        limits_conversion::{WITH_QUOTAS, unsupported_rate},
+        path,
     },
     locked,
     management_client::{Cluster, Listings},
@@ -183,10 +185,11 @@ impl<'w> StageContext<'w> {
         {
             return Err(Interruption::Stalled(too_old));
         }
-        let of_team = self.team_limits(object).filter(|_| cluster.machine_version < WITH_QUOTAS);
-        if let Some(field) =
-            broker_object.unsupported_field(cluster.machine_version).or(of_team.map(|_| "limits in spec.topology"))
-        {
+        let of_team = self.team_limits(object).and_then(|limits| match cluster.machine_version {
+            ..WITH_QUOTAS => Some("limits in spec.topology"),
+            version => unsupported_rate(&limits.rates, version).map(|_| "limits.readBytesPerSecond in spec.topology"),
+        });
+        if let Some(field) = broker_object.unsupported_field(cluster.machine_version).or(of_team) {
             let advice = "set the cluster's spec.version, or its spec.image, to a newer one";
             return Err(Interruption::stalled(
                 Reason::BrokerTooOld,

@@ -69,7 +69,10 @@ pub(super) async fn reconcile(pass: &Pass<'_>, cluster: &Cluster, listings: &mut
         let wanted = of(cluster, vhost, listed);
         let was_limited = limited.remove(vhost);
         limited.extend(wanted.map(|_| vhost));
-        if (wanted.is_some() || was_limited) && !of_administrators.contains(&Key::of_vhost(vhost)) {
+        // The brokers would reject the request, and the other virtual hosts would not get theirs.
+        let too_new = wanted.and_then(|it| limits_conversion::unsupported_rate(&it.rates, cluster.machine_version));
+        if (wanted.is_some() || was_limited) && too_new.is_none() && !of_administrators.contains(&Key::of_vhost(vhost))
+        {
             requests.extend(limits_conversion::request_for_vhost(
                 vhost,
                 &limits_conversion::of_vhost(None, wanted),

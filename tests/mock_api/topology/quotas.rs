@@ -33,12 +33,39 @@ async fn quotas_stall_their_objects_until_the_brokers_have_them() {
 }
 
 #[tokio::test]
+async fn read_quotas_stall_their_objects_until_the_brokers_have_them() {
+    let site = Site::new().await;
+    site.set_machine_version(13);
+    let limits = json!({ "readBytesPerSecond": "2M" });
+    limit_team(&site, limits.clone());
+    site.apply("Vhost shop/v", json!({ "name": "v", "limits": limits }));
+    site.apply("User shop/u", json!({ "limits": limits }));
+    site.apply("Vhost blue/b", json!({ "name": "b" }));
+    let objects = ["Vhost shop/v", "User shop/u", "Vhost blue/b"];
+    site.follow().await;
+    objects.iter().for_each(|object| site.expect(object, "Stalled BrokerTooOld", "readBytesPerSecond"));
+
+    site.set_machine_version(14);
+    site.follow().await;
+    let expected = json!({ "max-read-bytes-per-second": 2_000_000 });
+    assert_eq!(site.broker_object("vhost-limits/v")["value"], expected);
+    assert_eq!(site.broker_object("vhost-limits/b")["value"], expected);
+    assert_eq!(site.broker_object("users/shop.u")["limits"], expected);
+    site.assert_rests().await;
+}
+
+#[tokio::test]
 async fn the_limits_of_teams_stall_a_cluster_of_old_brokers() {
     let site = Site::new().await;
     limit_team(&site, json!({ "storedBytes": "1Gi" }));
     site.run(3).await;
     assert_eq!(site.stalled().as_deref(), Some("BrokerTooOld"));
     site.set_features(&["shovels", "quotas"]);
+    site.settle().await;
+    limit_team(&site, json!({ "readBytesPerSecond": "1Mi" }));
+    site.run(3).await;
+    assert_eq!(site.stalled().as_deref(), Some("BrokerTooOld"));
+    site.set_features(&["shovels", "quotas", "readQuotas"]);
     site.settle().await;
 }
 

@@ -240,7 +240,10 @@ impl Member {
                 return Ok(None);
             }
             ManagementAction::OwnLinks => return now(ManagementReply::OwnLinks(self.own_links())),
-            ManagementAction::Quotas => return now(ManagementReply::Quotas(self.clients.publishers.quotas.uses())),
+            ManagementAction::Quotas => {
+                let uses = self.clients.publishers.quotas.uses(&self.clients.connections.reads);
+                return now(ManagementReply::Quotas(uses));
+            }
             ManagementAction::Paths(end) => {
                 self.gather(ReportQuery::Paths(end), GatherPurpose::Paths { request });
                 return Ok(None);

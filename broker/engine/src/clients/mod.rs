@@ -11,7 +11,7 @@
 //! | `commands` | [`Commands`]: the numbered commands to each group | `Connections` |
 //! | `topology` | declares, bindings and [`Deletions`] | `Connections`, `Commands` |
 //! | `publishers` | [`Publishers`]: routes, confirms, commits | `Connections`, `Commands` |
-//! | `quotas` | the publish rates and stored bytes of virtual hosts and users, a part of `Publishers` | `Connections`, `Commands` |
+//! | `quotas` | the rates and stored bytes of virtual hosts and users: a part of `Publishers`, and for reads of `Connections` | `Connections`, `Commands` |
 //! | `consumers` | [`Consumers`]: deliveries, credit, settlements | `Connections`, `Commands` |
 //! | `streams` | [`Streams`]: the readers of streams | `Connections`, `Commands`, `Consumers` |
 //! | `adapters` | what only one protocol needs, such as [`MqttSessions`] | `Connections`, `Commands` |

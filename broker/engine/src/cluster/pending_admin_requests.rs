@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_machines::meta::{
-    Author, Binding, Component, Limits, LinkCommand, MetaCommand, MetaMachine, ParameterName,
+    Author, Binding, Component, Limits, LinkCommand, MetaCommand, MetaMachine, ParameterName, Quotas,
 };
 use holdfast_machines::time::{Duration, Instant};
 use holdfast_machines::{Machine, MachineVersion};
@@ -135,9 +135,12 @@ pub(crate) fn need_metadata(metadata: Option<&MetaMachine>) -> Result<(), AdminE
 
 /// A member of an earlier release could not read limits that have quotas.
 pub(crate) fn check_quotas(limits: &Limits, version: MachineVersion) -> Result<(), AdminError> {
-    if limits.quotas.is_empty() || version >= MachineVersion::QUOTAS {
-        return Ok(());
-    }
-    let error = "quotas can be set once all members run this release";
+    let what = match limits {
+        _ if version >= MachineVersion::CLIENT_QUOTAS => return Ok(()),
+        Limits { quotas: Quotas { read_bytes_per_second: Some(_), .. }, .. } => Quotas::READ_RATE,
+        Limits { quotas, .. } if !quotas.is_empty() && version < MachineVersion::QUOTAS => "quotas",
+        _ => return Ok(()),
+    };
+    let error = format!("{what} can be set once all members run this release");
     Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_machines::meta::{MetaMachine, Quotas as QuotaNames};
+use holdfast_machines::meta::MetaMachine;
 
 use super::collector::{Collector, Object};
 use super::rules::space::{Backlog, QuotaStats, VolumeStats};
@@ -34,7 +34,7 @@ impl SpaceWatch {
         let Some(meta) = cluster.metadata() else { return };
         self.judge_volume(queues, meta, cluster, out);
         let mut before = std::mem::take(&mut self.stored);
-        for quota in quotas.uses().into_iter().filter(|it| it.quota == QuotaNames::STORED_BYTES) {
+        for quota in quotas.storage_uses() {
             let vhost = quota.tenant.name();
             let mut stored = before.remove(vhost).unwrap_or(History::new(quota.used));
             stored.push(quota.used);

@@ -19,6 +19,7 @@ use holdfast_machines::time::{Duration, Instant};
 
 use super::fetch_filler::Filler;
 use super::request_context::RequestContext;
+use crate::clients::quotas::reads;
 use crate::clients::streams::kafka_cursors::{CURSOR_KEPT_FOR, CachedRecord, PeekResult};
 use crate::peer_protocol::kafka::KafkaQuery;
 use crate::peer_protocol::stream_reads::{Isolation, StreamId};
@@ -28,6 +29,8 @@ const MAX_WAIT_MS: i32 = 20_000;
 const MAX_BYTES: u64 = 4 << 20;
 /// Whatever the client's own limit, an empty response waits this long for the leader and the disk.
 const READ_WITHIN: Duration = Duration::from_secs(1);
+/// What a client is told after it has waited for a quota, so that its metrics show it. It pauses for this time.
+const THROTTLE_MS: i32 = 10;
 /// The size of a batch that is made of AMQP messages.
 const CONVERTED_BYTES: usize = 64 << 10;
 
@@ -74,6 +77,8 @@ struct Part {
 struct Size {
     bytes: usize,
     max: usize,
+    /// Whether a quota has held records back.
+    is_throttled: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -241,12 +246,24 @@ impl Part {
                 Check::OutOfRange => return Progress::Complete,
                 Check::Due | Check::Asked(_) => return Progress::Coming,
             }
-            let before = size.bytes;
+            let (before, fetches) = (size.bytes, reads::Reader::KafkaFetches(*conn));
             let has_capacity = match clients.streams.peek(*conn, stream, reader.next, reader.isolation, cluster, cx) {
                 PeekResult::AtEnd => return Progress::AtEnd,
                 PeekResult::Coming => return Progress::Coming,
-                PeekResult::Here { messages, to } => self.take(topic, messages, to, reader, size),
+                PeekResult::Here { messages, to } => {
+                    let next_bytes = messages.first().map_or(0, |it| it.record.message.body.len() as u64);
+                    let allowed = reads::fetch_allowance(*conn, next_bytes, &mut clients.connections);
+                    if allowed == 0 {
+                        size.is_throttled = true;
+                        return if before > 0 { Progress::Complete } else { Progress::Coming };
+                    }
+                    size.max = size.max.min(before + allowed.min(MAX_BYTES) as usize);
+                    self.take(topic, messages, to, reader, size)
+                }
             };
+            if size.bytes > before {
+                reads::charge_read(fetches, (size.bytes - before) as u64, &mut clients.connections);
+            }
             clients.streams.charge((size.bytes - before) / 4);
             if !has_capacity {
                 return Progress::Complete;
@@ -329,7 +346,7 @@ impl Fetch {
             code,
             topics,
             ids,
-            size: Size { bytes: 0, max: remaining.min(request.max_bytes.max(0) as usize) },
+            size: Size { bytes: 0, max: remaining.min(request.max_bytes.max(0) as usize), is_throttled: false },
             min_bytes: request.min_bytes.max(0) as usize,
             began: now,
             admitted_at: context.cluster.freshness.applied(),
@@ -379,7 +396,8 @@ impl Fetch {
             }
             part.finish(topic, readers, context)
         });
-        let response = FetchResponse { code: self.code, ..Default::default() };
+        let throttle_ms = if self.size.is_throttled && self.size.bytes > 0 { THROTTLE_MS } else { 0 };
+        let response = FetchResponse { code: self.code, throttle_ms, ..Default::default() };
         if self.ids.is_empty() {
             return Response::Fetch(FetchResponse { topics, ..response });
         }

@@ -257,7 +257,9 @@ impl Member {
             PeerMessage::AcksWait { group, prefetch } => {
                 self.clients.commands.congestion.acks_wait(group, from, prefetch, self.cx.now)
             }
-            PeerMessage::Quota(message) => self.clients.publishers.quotas.receive(from, message, &self.cx),
+            PeerMessage::Quota(message) => {
+                self.clients.publishers.quotas.receive(from, message, &mut self.clients.connections.reads, &self.cx)
+            }
             PeerMessage::Ship(message) => {
                 self.backup_recovery.archive.shipping.message(from, message, &mut self.cluster, &mut self.cx)
             }

@@ -33,6 +33,10 @@ pub(crate) enum QuotaMessage {
     Published { lately: Amounts },
     /// The sizes of queues that the sender leads.
     Stored { bytes: BTreeMap<QueueId, u64> },
+    /// As `Wanted`, for read quotas. These exist from [`holdfast_machines::MachineVersion::CLIENT_QUOTAS`] on.
+    ReadsWanted { per_second: Amounts },
+    /// What the sender's clients have read in the last seconds.
+    Read { lately: Amounts },
 }
 
 codec_struct! {
@@ -43,4 +47,6 @@ codec_enum!(QuotaMessage, "message about quotas" {
     1 => Wanted { per_second },
     2 => Published { lately },
     3 => Stored { bytes },
+    4 => ReadsWanted { per_second },
+    5 => Read { lately },
 });

@@ -141,6 +141,20 @@ fn a_drain_waits_for_the_window_and_brings_all_of_a_queue_or_stream() {
     assert_eq!(cluster.queue_counts("q"), Some((2, 1)));
 }
 
+#[test]
+fn a_drain_waits_for_the_read_quota() {
+    for queue in ["q", "s"] {
+        let cluster = &mut Cluster::ready(1);
+        cluster.stream("s", &[]);
+        let mut peer = Peer::attached(cluster, 0, &[(Kind::Target, queue), (Kind::Source, queue)]);
+        peer.say(cluster, &(0..3).map(|id| transfer(0, id, &[], DATA)).collect::<Vec<_>>());
+        limit(cluster, crate::read_quotas::reads(0));
+        assert_eq!(peer.say(cluster, &[flow(1, 9, 9, true)]), [""; 0]);
+        limit(cluster, crate::read_quotas::reads(1_000));
+        assert_eq!(peer.say(cluster, &[]), ["Transfer", "Transfer", "Transfer", "credit 0"]);
+    }
+}
+
 /// A consumer that calls its unsettled deliveries failed, as Qpid JMS does.
 fn attach_as_jms(queue: &str) -> Vec<u8> {
     let failed = OutValue::Composite(Kind::Modified, &[OutValue::Bool(true)]);

@@ -73,6 +73,7 @@ mod queue_recovery_races;
 mod quota_workers;
 mod quotas;
 mod rabbitmq_compatibility;
+mod read_quotas;
 mod rebalance;
 mod recovery_points;
 mod regex_limits;

@@ -20,7 +20,7 @@ use crate::test_cluster::kafka::KafkaClient;
 use crate::test_cluster::{Client, Cluster, bind, declare, publish_frames, short};
 
 pub const SECOND: Duration = Duration::from_secs(1);
-const STEP: Duration = Duration::from_millis(20);
+pub const STEP: Duration = Duration::from_millis(20);
 /// With a keep-alive of 4 s.
 pub const MQTT_LOGIN: &[u8] = b"\x10\x0d\0\x04MQTT\x04\x02\0\x04\0\x01c";
 
@@ -36,14 +36,14 @@ pub fn stored(bytes: u64) -> Quotas {
     Quotas { stored_bytes: Some(bytes), ..Quotas::default() }
 }
 
-fn for_vhost(quotas: Quotas) -> AdminAction {
+pub fn for_vhost(quotas: Quotas) -> AdminAction {
     AdminAction::Manage(ManagementAction::SetVhostLimits {
         vhost: "/".into(),
         limits: Limits { quotas, ..Limits::default() },
     })
 }
 
-fn for_user(quotas: Quotas) -> AdminAction {
+pub fn for_user(quotas: Quotas) -> AdminAction {
     AdminAction::Manage(ManagementAction::SetUserLimits {
         user: "guest".into(),
         limits: Limits { quotas, ..Limits::default() },
@@ -78,7 +78,7 @@ fn in_ten_seconds(cluster: &mut Cluster, mut load: impl FnMut(&mut Cluster, usiz
 }
 
 #[track_caller]
-fn assert_near(found: u64, wanted: u64) {
+pub fn assert_near(found: u64, wanted: u64) {
     assert!(found.abs_diff(wanted) <= wanted / 5, "{found} is not within 20 % of {wanted}");
 }
 

@@ -54,12 +54,12 @@ pub struct VhostLimits {
     #[schemars(length(min = 1, max = 20), regex(pattern = QUANTITY))]
     pub stored_bytes: Option<String>,
     #[serde(flatten)]
-    pub rates: PublishRates,
+    pub rates: Rates,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-pub struct PublishRates {
+pub struct Rates {
     /// Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 20), regex(pattern = QUANTITY))]
@@ -68,6 +68,10 @@ pub struct PublishRates {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = i32::MAX))]
     pub publish_messages_per_second: Option<i32>,
+    /// Consumers are throttled to this many bytes a second, on all members together: a quantity such as `20Mi`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 20), regex(pattern = QUANTITY))]
+    pub read_bytes_per_second: Option<String>,
 }
 
 kind! {
@@ -128,7 +132,7 @@ pub struct UserLimits {
     #[schemars(range(max = i32::MAX))]
     pub channels: Option<i32>,
     #[serde(flatten)]
-    pub rates: PublishRates,
+    pub rates: Rates,
 }
 
 /// Who gets a permission, and where.

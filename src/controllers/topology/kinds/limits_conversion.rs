@@ -4,12 +4,14 @@ use serde_json::{Value, json};
 
 use super::{Key, Listed, Listing, Request, comparison::differing, management_request::path};
 use crate::{
-    api::v1alpha1::topology::{PublishRates, UserLimits, VhostLimits},
+    api::v1alpha1::topology::{Rates, UserLimits, VhostLimits},
     formats::quantity::quantity_bytes,
 };
 
 /// The machine version of the first release with quotas.
 pub const WITH_QUOTAS: u32 = 11;
+/// The same for the limits of bytes read and of new producers.
+pub const WITH_CLIENT_QUOTAS: u32 = 14;
 
 /// A limit's name in the management API, and its value in a spec.
 type NamedLimit = (&'static str, Option<i64>);
@@ -18,10 +20,11 @@ fn bytes(quantity: Option<&str>) -> Option<i64> {
     quantity_bytes(quantity?).map(|bytes| bytes as i64)
 }
 
-fn named_rates(rates: &PublishRates) -> [NamedLimit; 2] {
+fn named_rates(rates: &Rates) -> [NamedLimit; 3] {
     [
         ("max-publish-bytes-per-second", bytes(rates.publish_bytes_per_second.as_deref())),
         ("max-publish-messages-per-second", rates.publish_messages_per_second.map(i64::from)),
+        ("max-read-bytes-per-second", bytes(rates.read_bytes_per_second.as_deref())),
     ]
 }
 
@@ -58,8 +61,12 @@ pub fn request_for_vhost(vhost: &str, wanted: &Value, listed: &Listed) -> Option
     (!differing(&present["value"], wanted).is_empty()).then(request)
 }
 
-/// The name of a field that is set.
-pub(super) fn field_of(rates: &PublishRates) -> Option<&'static str> {
-    let bytes = rates.publish_bytes_per_second.as_ref().map(|_| "limits.publishBytesPerSecond");
-    bytes.or(rates.publish_messages_per_second.map(|_| "limits.publishMessagesPerSecond"))
+/// The name of a field that is set, and that brokers of this version lack.
+pub fn unsupported_rate(rates: &Rates, machine_version: u32) -> Option<&'static str> {
+    let fields = [
+        (rates.publish_bytes_per_second.is_some(), "limits.publishBytesPerSecond", WITH_QUOTAS),
+        (rates.publish_messages_per_second.is_some(), "limits.publishMessagesPerSecond", WITH_QUOTAS),
+        (rates.read_bytes_per_second.is_some(), "limits.readBytesPerSecond", WITH_CLIENT_QUOTAS),
+    ];
+    fields.into_iter().find(|(is_set, _, since)| *is_set && machine_version < *since).map(|(_, name, _)| name)
 }

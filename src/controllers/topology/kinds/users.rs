@@ -36,10 +36,9 @@ impl BrokerObject for UserSpec {
     }
 
     fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
-        let too_new = self.limits.as_ref().filter(|_| machine_version < limits_conversion::WITH_QUOTAS);
         (self.service_account_name.is_some() && machine_version < WITH_TOKENS)
             .then_some("serviceAccountName")
-            .or_else(|| limits_conversion::field_of(&too_new?.rates))
+            .or_else(|| limits_conversion::unsupported_rate(&self.limits.as_ref()?.rates, machine_version))
     }
 
     fn listings(&self) -> &'static [Listing] {

@@ -31,12 +31,10 @@ impl BrokerObject for VhostSpec {
     }
 
     fn unsupported_field(&self, machine_version: u32) -> Option<&'static str> {
-        let too_new = self.limits.as_ref().filter(|_| machine_version < limits_conversion::WITH_QUOTAS)?;
-        too_new
-            .stored_bytes
-            .as_ref()
-            .map(|_| "limits.storedBytes")
-            .or_else(|| limits_conversion::field_of(&too_new.rates))
+        let limits = self.limits.as_ref()?;
+        (limits.stored_bytes.is_some() && machine_version < limits_conversion::WITH_QUOTAS)
+            .then_some("limits.storedBytes")
+            .or_else(|| limits_conversion::unsupported_rate(&limits.rates, machine_version))
     }
 
     fn keeps_messages(&self) -> bool {

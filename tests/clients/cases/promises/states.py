@@ -613,14 +613,15 @@ class HttpDefinitions(State):
         self.tenant.limit_topics("limited", r"^own\.")
         self.tenant.put("vhost-limits", "max-queues", {"value": 9})
         self.tenant.put("vhost-limits", "max-stored-bytes", {"value": 1 << 40})
+        self.tenant.put("vhost-limits", "max-read-bytes-per-second", {"value": 1 << 40})
         self.tenant.put("policies", "short", {"pattern": "^short", "definition": {"max-length": 5}})
 
     def check(self) -> None:
         same(self.tenant.get("permissions", "limited")["configure"], "^$")
         same(self.tenant.get("policies", "short")["definition"], {"max-length": 5})
         same([it["write"] for it in self.tenant.get("topic-permissions", "limited")], [r"^own\."])
-        same([it["value"] for it in self.tenant.get("vhost-limits")], [{"max-queues": 9, "max-stored-bytes": 1 << 40}])
-        same([it["limit"] for it in self.tenant.cluster.api("GET", "holdfast", "quotas") if it.get("vhost") == self.tenant.vhost], [1 << 40])
+        same([it["value"] for it in self.tenant.get("vhost-limits")], [{"max-queues": 9, "max-stored-bytes": 1 << 40, "max-read-bytes-per-second": 1 << 40}])
+        same([it["limit"] for it in self.tenant.cluster.api("GET", "holdfast", "quotas") if it.get("vhost") == self.tenant.vhost], [1 << 40] * 2)
 
 
 class HttpProtection(State):

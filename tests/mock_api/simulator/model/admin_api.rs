@@ -16,7 +16,7 @@ use super::{Group, Link, Model, brokers::Member, kubelet::Process};
 use crate::fake_admission::text;
 
 const FEATURES: &str = "canary avoidSlowMembers certificateLogin queueLimit quotas audit authentication clientIdMustMatch \
-    archive storeAddressing cloudStores shovels kafkaTopics proxyProtocol peerCompression offsetGap \
+    archive storeAddressing cloudStores shovels kafkaTopics proxyProtocol peerCompression offsetGap readQuotas \
     rabbitmqCompatibility activemqCompatibility maxCleanSessionBytes maxOfflineMessages maxOfflineBytes keepOfflineQos0";
 
 type Response<T> = Result<T, AdminError>;

@@ -35,6 +35,8 @@ pub(crate) struct Endpoint {
     /// When it logged in. A user or virtual host that is newer only shares the name of its own.
     pub(in crate::clients) login_era: AccessEra,
     pub(crate) traffic: Traffic,
+    /// The size of its last `basic.get` or browsed page, which a read quota expects of the next one.
+    pub(in crate::clients) last_got_bytes: u64,
     /// The password check that is under way.
     pub(in crate::clients) login: Option<PasswordToken>,
     /// Whether LDAP or the HTTP back end makes that check.

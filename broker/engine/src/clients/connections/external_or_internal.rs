@@ -41,6 +41,11 @@ impl Caller {
         matches!(self, Self::Network)
     }
 
+    /// Moves and searches are how people end an incident, so no quota slows their reading.
+    pub(crate) fn has_read_quota(&self) -> bool {
+        matches!(self, Self::Network | Self::Link { .. } | Self::InProcess(Purpose::Request))
+    }
+
     pub(crate) fn own_queue(&self) -> Option<&str> {
         if let Self::Link { backlog_queue, .. } = self { backlog_queue.as_deref() } else { None }
     }

@@ -54,6 +54,7 @@ use crate::clients::connections::non_amqp_connections::RawConnections;
 use crate::clients::connections::session_state::{Channel, Client};
 use crate::clients::connections::session_table::SessionTable;
 use crate::clients::gate::audit::Audit;
+use crate::clients::quotas::reads::ReadQuotas;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::io::{ConnId, Output};
@@ -79,6 +80,7 @@ pub(crate) struct Connections {
     /// Those of the sessions. `raw` has its own.
     pub(super) sums: ConnectionCounters,
     pub(crate) flow: FlowControl,
+    pub(crate) reads: ReadQuotas,
     pub(super) turns: turns::Turns,
     pub(crate) charges: memory_accounting::MemoryCharges,
     pub(crate) audit: Audit,

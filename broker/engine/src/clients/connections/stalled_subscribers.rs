@@ -93,12 +93,14 @@ impl StalledSubscribers {
 
     fn sample(&mut self, transient: &QueueMachine, connections: &Connections, cluster: &Cluster, now: Instant) {
         let earlier = std::mem::take(&mut self.backlogs);
+        let throttled = connections.reads.waiting_connections();
         for (queue, stats) in transient.queues().filter(|(_, stats)| stats.ready + stats.unacked > 0) {
             let owner = cluster.metadata().and_then(|meta| connections.client_of(meta.queue(queue)?.exclusive?));
             let (Some(client), Some(activity)) = (owner, transient.activity(queue)) else { continue };
             let (written, backlog) = (client.endpoint.written, client.endpoint.backlog());
             let last = Sample { stats, delivered: activity.delivered.total, written, backlog };
-            let stalled = earlier.get(&queue).filter(|it| !last.shows_progress_since(&it.last) && !is_held_up(client));
+            let is_excused = is_held_up(client) || throttled.contains(&ConnId(client.id.conn));
+            let stalled = earlier.get(&queue).filter(|it| !last.shows_progress_since(&it.last) && !is_excused);
             let taken_at = stalled.map_or(now, |it| it.taken_at);
             self.backlogs.insert(queue, Backlog { owner: ConnId(client.id.conn), last, taken_at });
         }

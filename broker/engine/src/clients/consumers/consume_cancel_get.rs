@@ -13,9 +13,11 @@ use crate::clients::adapters::shovel_deduplication::ConsumerMarks;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::session_state::Client;
 use crate::clients::consumers::consumer_rules::{check_room, rules_of};
+use crate::clients::consumers::credit_under_quota::ask_for_credit;
 use crate::clients::consumers::{Consumer, ConsumerContext, initial_credit};
 use crate::clients::gate::PermittedQueue;
 use crate::clients::publishers::direct_reply_to::has_direct_replies;
+use crate::clients::quotas::reads::Reader;
 use crate::clients::streams::{Subscription, refuse_for_stream};
 use crate::clients::topology::per_connection_limits::Object;
 use crate::cluster::Cluster;
@@ -67,12 +69,13 @@ impl ConsumerContext<'_> {
         let capacity = client.session.channel_capacity(channel);
         let is_stream = cluster.metadata().is_some_and(|meta| meta.is_stream(queue));
         let grant = client.session.needs().credit.then(Box::default);
+        let id = client.consumer_id(channel, consumer);
+        let has_quota = self.connections.reads.limit_of(Reader::QueueConsumer(id), &client.endpoint).is_some();
         let credit_to = match grant {
             _ if is_stream => u64::MAX,
-            Some(_) => 0,
-            None => initial_credit(prefetch, no_ack, capacity),
+            None if !has_quota => initial_credit(prefetch, no_ack, capacity),
+            _ => 0,
         };
-        let id = client.consumer_id(channel, consumer);
         let ends_with_leader = arguments.get("x-cancel-on-ha-failover") == Some(FieldValue::Bool(true));
         let mut new = Consumer::new(queue, group, credit_to, no_ack);
         new.grant = grant;
@@ -113,6 +116,9 @@ impl ConsumerContext<'_> {
         };
         let then = Continuation::Consume { name: name.as_str().to_owned(), consumer };
         self.commands.ask(group, command, Waiter::Call { conn, channel, continuation: then }, cluster);
+        if has_quota {
+            ask_for_credit(id, self.connections);
+        }
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use holdfast_machines::planted_bug;
 use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_session::adapter::amqp1_links::Credit;
 
+use crate::clients::connections::session_state::Client;
 use crate::clients::consumers::{Consumer, ConsumerAddress, ConsumerContext, place_of};
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
@@ -22,7 +23,7 @@ pub(in crate::clients) struct CreditGrant {
     pub(in crate::clients) used: u64,
     drain: Option<Drain>,
     /// Credit was taken back, so only the queue knows which deliveries are still on their way.
-    was_lowered: bool,
+    pub(super) was_lowered: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,16 +80,15 @@ pub(in crate::clients) fn granted(
     continue_drain(id, connections, commands, cluster);
 }
 
-/// Called when deliveries have reached the session.
-pub(super) fn continue_drain(
+/// Called when deliveries have reached the session, and when it is the consumer's turn under a quota.
+pub(in crate::clients) fn continue_drain(
     id: ConsumerId,
     connections: &mut Connections,
     commands: &mut Commands,
     cluster: &mut Cluster,
 ) {
     let Some(consumer) = connections.consumer_mut(&id, cluster) else { return };
-    let up_to = consumer.last + consumer.window();
-    let Some(grant) = &mut consumer.grant else { return };
+    let Some(grant) = &consumer.grant else { return };
     let Some(Drain::Arriving { last, is_final }) = grant.drain else { return };
     planted_bug!(DrainedTooEarly => let last = 0);
     if consumer.last < last {
@@ -97,8 +97,13 @@ pub(super) fn continue_drain(
     if is_final || (grant.left() == 0 && !grant.was_lowered) {
         return end_drain(id, connections, cluster);
     }
-    (grant.drain, grant.was_lowered) = (Some(Drain::Asked), false);
     let (conn, channel) = place_of(&id);
+    let Some(Client { channels, endpoint, .. }) = connections.connected.get_mut(&conn) else { return };
+    let Some(consumer) = channels.get_mut(&channel).and_then(|open| open.consumers.get_mut(&id.number)) else { return };
+    let Some(up_to) = consumer.drain_within_quota(id, endpoint, &mut connections.reads) else { return };
+    if let Some(grant) = &mut consumer.grant {
+        (grant.drain, grant.was_lowered) = (Some(Drain::Asked), false);
+    }
     let waiter = Waiter::Call { conn, channel, continuation: Continuation::Drain { consumer: id.number } };
     commands.ask(consumer.group, QueueCommand::Drain { queue: consumer.queue, consumer: id, up_to }, waiter, cluster);
 }

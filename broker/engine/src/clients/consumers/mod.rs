@@ -11,6 +11,7 @@
 //! | `delivery_count_headers` | the counts that a redelivery shows |
 //! | `queue_browser` | pages of messages that stay in their queue |
 //! | `link_credit` | credit from the client, and drains |
+//! | `credit_under_quota` | how much credit a quota of bytes read allows |
 //! | `local_replica_reads` | deliveries whose messages come from this member's own replica |
 //! | `shared_prefetch`, `ack_timeouts` | consumers that share a prefetch, or must acknowledge in time |
 //! | `planted_bugs` | bugs for the simulator to find |
@@ -21,6 +22,7 @@ mod acknowledgements;
 mod cancellation;
 mod consume_cancel_get;
 mod consumer_rules;
+pub(super) mod credit_under_quota;
 mod delivery_count_headers;
 pub(super) mod link_credit;
 pub(crate) mod local_replica_reads;
@@ -51,6 +53,7 @@ use crate::clients::connections::session_state::{Channel, Client};
 use crate::clients::consumers::ack_timeouts::{AckTimeout, UnackedHolders};
 use crate::clients::consumers::delivery_count_headers::with_counts;
 use crate::clients::consumers::link_credit::{CreditGrant, continue_drain};
+use crate::clients::quotas::reads::{Reader, charge_read};
 use crate::clients::{Commands, Connections, Streams};
 use crate::cluster::Cluster;
 use crate::cluster::command_sequence::Attachment;
@@ -100,6 +103,7 @@ pub(crate) struct Consumer {
     asked: Option<Instant>,
     /// The running mean of the deliveries' sizes.
     mean_bytes: u64,
+    last_bytes: u32,
     /// Whether the group has accepted the subscription. The client must be told so before it gets deliveries.
     /// Deliveries that arrive here too early are dropped and requested again later.
     pub(crate) is_subscribed: bool,
@@ -133,6 +137,7 @@ impl Consumer {
             settle_timer: ack_waits::SettleTimer::default(),
             asked: None,
             mean_bytes: 0,
+            last_bytes: 0,
             is_subscribed: false,
             ends_with_leader: false,
             own_timeout_ms: None,
@@ -306,6 +311,19 @@ impl Consumers {
         if !has_capacity_for(&delivery, connections, cx) {
             return connections.mark_starved(place_of(&delivery.consumer).0);
         }
+        self.hand_over_from_queue(delivery, content, connections, commands, cluster, cx);
+    }
+
+    fn hand_over_from_queue(
+        &mut self,
+        delivery: Delivery,
+        content: Message,
+        connections: &mut Connections,
+        commands: &mut Commands,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        charge_read(Reader::QueueConsumer(delivery.consumer), delivery.size.into(), connections);
         self.hand_over(delivery, content, connections, commands, cluster, cx);
     }
 
@@ -324,6 +342,7 @@ impl Consumers {
         consumer.grant.iter_mut().for_each(|grant| grant.used += 1);
         let is_draining = consumer.is_draining();
         consumer.mean_bytes = (consumer.mean_bytes * 7 + u64::from(delivery.size)) / 8;
+        consumer.last_bytes = delivery.size;
         let (wants_credit, wants_marks) = (consumer.next_credit(None).is_some(), consumer.marking.is_some());
         let content = if consumer.notes_keys { with_original_key(content) } else { content };
         let counts = &mut cx.metrics.deliveries;
@@ -383,10 +402,13 @@ impl Consumers {
                 if !consumer.no_ack && !open.sharing.is_next_for_credit(*number, now) {
                     continue;
                 }
-                if let Some(credit_to) = consumer.next_credit(capacity) {
+                let Some(wanted) = consumer.next_credit(capacity) else { continue };
+                let channel = ChannelRef { session, channel: channel.number, generation: channel.generation };
+                let id = ConsumerId { channel, number: *number };
+                if let Some(credit_to) =
+                    consumer.credit_within_quota(id, wanted, &client.endpoint, &mut connections.reads)
+                {
                     consumer.credit_to = credit_to;
-                    let channel = ChannelRef { session, channel: channel.number, generation: channel.generation };
-                    let id = ConsumerId { channel, number: *number };
                     credits.push((consumer.group, consumer.queue, id, consumer.credit_to));
                 }
             }
@@ -557,7 +579,7 @@ impl Consumers {
                     }
                     return connections.mark_starved(conn);
                 }
-                self.hand_over(delivery, content, connections, commands, cluster, cx);
+                self.hand_over_from_queue(delivery, content, connections, commands, cluster, cx);
                 if connections.is_closing(&id) {
                     // The channel has failed, so drop the remaining deliveries.
                     return;

@@ -20,6 +20,7 @@ use crate::clients::commands::queue_counts::CountRequest;
 use crate::clients::connections::ClientChannel;
 use crate::clients::connections::flow_control::next_get;
 use crate::clients::consumers::{link_credit, queue_browser, session_delivery};
+use crate::clients::quotas::reads::{Reader, admit_get, charge_read};
 use crate::clients::topology::queue_declare_and_purge::{ask_to_declare, declared};
 use crate::clients::topology::queue_deletion::delete_from_metadata;
 use crate::clients::topology::{exchanges_and_bindings, queue_declare_and_purge};
@@ -69,6 +70,9 @@ impl Clients {
     pub(crate) fn resume_gets(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         while cluster.lease_fresh(cx) && cluster.registered() && self.connections.wants_deliveries(conn, cx) {
             let Some(at) = next_get(conn, &self.connections, &self.commands, cluster) else { return };
+            if !admit_get(conn, &mut self.connections) {
+                return;
+            }
             let next = self.connections.connected.get_mut(&conn).and_then(|client| client.gets_waiting.remove(at));
             let Some((_, channel, call)) = next else { return };
             self.call(conn, channel, call, cluster, cx);
@@ -296,6 +300,7 @@ impl Clients {
             (_, QueueReply::Purged { messages }) => Reply::Messages(count(messages)),
             (_, QueueReply::Page { .. }) => content
                 .as_ref()
+                .inspect(|page| charge_read(Reader::Gets(conn), page.body.len() as u64, &mut self.connections))
                 .and_then(queue_browser::reply_with)
                 .unwrap_or_else(|| internal("the messages cannot be read")),
             (_, QueueReply::Empty) => {
@@ -305,6 +310,7 @@ impl Clients {
             (_, QueueReply::Got { delivery, remaining }) => match content {
                 Some(content) => {
                     self.connections.count_got(conn, channel, Some(&delivery), cx);
+                    charge_read(Reader::Gets(conn), delivery.size.into(), &mut self.connections);
                     self.commands.trace_delivery(from, &delivery, &content, &self.connections, cluster, cx);
                     self.consumers.time_got(&delivery, cluster, cx);
                     let Some(client) = self.connections.connected.get_mut(&conn) else { return };

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `request_loop`, `deferred_requests` | the requests of sessions; those that wait for fresh metadata |
 //! | `http_auth_preflight` | what the HTTP back end must decide before a request is served |
-//! | `resume_throttled_connections` | the requests that wait for quotas |
+//! | `resume_throttled_connections`, `resume_throttled_readers` | the requests that wait for quotas; the readers that do |
 //! | `resume_turns` | the connections that have caused much work, and wait for their next turn |
 //! | `channel_methods` | synchronous methods, and their replies |
 //! | `queue_responses`, `count_responses` | confirms, replies and deliveries from groups; counts that were read from leaders |
@@ -22,5 +22,6 @@ mod queue_responses;
 mod request_loop;
 mod resume_pending_work;
 pub(crate) mod resume_throttled_connections;
+mod resume_throttled_readers;
 mod resume_turns;
 mod teardown;

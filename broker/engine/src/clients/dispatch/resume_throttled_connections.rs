@@ -2,6 +2,7 @@
 
 use holdfast_machines::queue::QueueMachine;
 
+use super::resume_throttled_readers::tick_read_quotas;
 use crate::clients::quotas::SlotOutcome;
 use crate::clients::quotas::admission::QuotaAdmission;
 use crate::clients::{Clients, Connections};
@@ -14,6 +15,7 @@ const MAX_SLOTS: usize = 32_768;
 
 /// `transient` has the transient queues of this member.
 pub(crate) fn tick_quotas(clients: &mut Clients, transient: &QueueMachine, cluster: &mut Cluster, cx: &mut Cx) {
+    tick_read_quotas(clients, cluster, cx);
     clients.publishers.quotas.follow_client_drain(&clients.connections, cx.now);
     if !clients.publishers.quotas.is_in_use() {
         return;

@@ -1,11 +1,12 @@
-//! Enforces the publish rate and storage quotas of virtual hosts and users, for all protocols.
+//! Enforces the rate and storage quotas of virtual hosts and users, for all protocols.
 //!
 //! A publish asks for a [`Verdict`], and is charged once it is accepted. Connections that must wait are served in round
 //! robin (`dispatch/resume_throttled_connections.rs`).
 //!
 //! | file | holds |
 //! |---|---|
-//! | `publish_rate_limits`, `token_bucket` | the two rates; how members share one |
+//! | `rate_limits`, `token_bucket` | the accounts of the rates; how members share one |
+//! | `reads` | the quota of bytes read, and the readers that wait for it |
 //! | `storage`, `consumer_storage_overdraft` | stored bytes; how far workers may exceed them |
 //! | `admission`, `throttled_publish_queue` | what happens to a session's request; the requests that wait |
 //! | `room_for_messages` | requests wait likewise for disk space, and for full transient queues |
@@ -17,7 +18,8 @@ pub(super) mod admission;
 mod consumer_storage_overdraft;
 mod flush_publishes_on_shutdown;
 mod non_amqp_throttling;
-mod publish_rate_limits;
+mod rate_limits;
+pub(crate) mod reads;
 mod rejection;
 pub(super) mod room_for_messages;
 mod storage;
@@ -40,7 +42,8 @@ use crate::peer_protocol::quotas::{Amount, QuotaMessage};
 use crate::stats::QuotaUse;
 use flush_publishes_on_shutdown::ShutdownFlush;
 use non_amqp_throttling::ThrottleTicket;
-use publish_rate_limits::RateLimits;
+use rate_limits::RateLimits;
+use reads::ReadQuotas;
 use storage::StorageQuotas;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
@@ -90,12 +93,13 @@ impl Quotas {
     }
 
     /// Called before clients are served, so that one look at the metadata covers all changes of a round.
-    pub(crate) fn follow_metadata(&mut self, cluster: &Cluster, cx: &Cx) {
+    pub(crate) fn follow_metadata(&mut self, reads: &mut ReadQuotas, cluster: &Cluster, cx: &Cx) {
         if std::mem::take(&mut self.is_outdated)
             && let Some(meta) = cluster.metadata()
         {
             self.rates.follow(meta, cx.now);
             self.storage.follow(meta);
+            reads.follow(meta, cx.now);
         }
     }
 
@@ -143,11 +147,13 @@ impl Quotas {
         self.rates.warn(owner, cx);
     }
 
-    pub(crate) fn receive(&mut self, from: MemberId, message: QuotaMessage, cx: &Cx) {
+    pub(crate) fn receive(&mut self, from: MemberId, message: QuotaMessage, reads: &mut ReadQuotas, cx: &Cx) {
         match message {
             QuotaMessage::Wanted { per_second } => self.rates.wanted.receive(from, per_second, cx.now),
-            QuotaMessage::Published { lately } => self.rates.published.receive(from, lately, cx.now),
+            QuotaMessage::Published { lately } => self.rates.used.receive(from, lately, cx.now),
             QuotaMessage::Stored { bytes } => self.storage.sizes.extend(bytes),
+            QuotaMessage::ReadsWanted { per_second } => reads.rates.wanted.receive(from, per_second, cx.now),
+            QuotaMessage::Read { lately } => reads.rates.used.receive(from, lately, cx.now),
         }
     }
 
@@ -172,8 +178,12 @@ impl Quotas {
         self.storage.sizes.get(&queue).copied().unwrap_or(0)
     }
 
-    pub(crate) fn uses(&self) -> Vec<QuotaUse> {
-        let mut uses: Vec<QuotaUse> = self.storage.uses().chain(self.rates.uses()).collect();
+    pub(crate) fn storage_uses(&self) -> impl Iterator<Item = QuotaUse> {
+        self.storage.uses()
+    }
+
+    pub(crate) fn uses(&self, reads: &ReadQuotas) -> Vec<QuotaUse> {
+        let mut uses: Vec<QuotaUse> = self.storage.uses().chain(self.rates.uses()).chain(reads.rates.uses()).collect();
         uses.sort_by(|one, other| one.tenant.cmp(&other.tenant));
         uses
     }

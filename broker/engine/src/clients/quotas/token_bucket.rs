@@ -31,6 +31,10 @@ impl TokenBucket {
         self.balance -= tokens as f64;
     }
 
+    pub(super) fn put_back(&mut self, tokens: u64) {
+        self.balance += tokens as f64;
+    }
+
     /// The least time until the debt is paid.
     pub(super) fn debt(&self) -> Duration {
         Duration::from_millis((-self.balance * 1000.0 / self.per_second.max(1) as f64).ceil() as u64)

@@ -19,6 +19,7 @@ use super::read_cache::CachedRecord;
 use crate::clients::connections::ClientChannel;
 use crate::clients::consumers::link_credit::read_up_to;
 use crate::clients::consumers::{Consumer, place_of};
+use crate::clients::quotas::reads;
 use crate::clients::{Commands, Connections, Consumers, Streams};
 use crate::cluster::Cluster;
 use crate::command_waiters::{Continuation, Waiter};
@@ -230,6 +231,7 @@ impl Streams {
                 was_only_released: false,
                 releases: 0,
             };
+            reads::charge_read(reads::Reader::StreamConsumer(id), size.into(), connections);
             consumers.hand_over(delivery, content, connections, commands, cluster, cx);
         }
     }
@@ -308,14 +310,19 @@ impl Streams {
 }
 
 /// What the client can get now, of `free` messages that the consumer's prefetch allows.
-fn budget_of(id: &ConsumerId, free: u64, connections: &Connections, cx: &Cx) -> Option<ReadBudget> {
+fn budget_of(id: &ConsumerId, free: u64, connections: &mut Connections, cx: &Cx) -> Option<ReadBudget> {
     let (conn, channel) = place_of(id);
     let client = connections.connected.get(&conn)?;
-    let Consumer { is_subscribed, ref grant, .. } = *client.channels.get(&channel)?.consumers.get(&id.number)?;
+    let consumer @ Consumer { is_subscribed, grant, .. } = client.channels.get(&channel)?.consumers.get(&id.number)?;
     let free = grant.as_ref().map_or(free, |grant| grant.left().min(free));
     let messages = client.session.channel_capacity(channel).map_or(free, |shared| shared.min(free));
     let bytes = connections.flow.budget_for(client.backlog(), &cx.config.budgets);
-    (is_subscribed && messages > 0 && bytes > 0).then_some(ReadBudget { messages, bytes })
+    if !is_subscribed || messages == 0 || bytes == 0 {
+        return None;
+    }
+    let allowed =
+        connections.reads.allowance(reads::Reader::StreamConsumer(*id), &client.endpoint, consumer.message_bytes());
+    (allowed > 0).then_some(ReadBudget { messages, bytes: bytes.min(allowed) })
 }
 
 impl Streams {

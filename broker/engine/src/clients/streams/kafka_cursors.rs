@@ -119,6 +119,10 @@ impl Streams {
         self.source.work += bytes >> 10;
     }
 
+    pub(in crate::clients) fn wake_connection(&mut self, conn: ConnId) {
+        self.batch_readers.woken.insert(conn);
+    }
+
     pub(crate) fn woken_connections(&mut self) -> BTreeSet<ConnId> {
         std::mem::take(&mut self.batch_readers.woken)
     }

@@ -60,6 +60,7 @@ fn set_quota(vhost: &str, limits: Limits, bytes: u64) -> String {
         ("max-queues", limits.queues),
         (Quotas::BYTE_RATE, limits.quotas.bytes_per_second),
         (Quotas::MESSAGE_RATE, limits.quotas.messages_per_second),
+        (Quotas::READ_RATE, limits.quotas.read_bytes_per_second),
         (Quotas::STORED_BYTES, Some(bytes)),
     ];
     let fields: Vec<String> =

@@ -13,6 +13,7 @@ import { count } from "../format.js";
 const RATES = {
   "max-publish-messages-per-second": "messages a second",
   "max-publish-bytes-per-second": "bytes a second",
+  "max-read-bytes-per-second": "bytes read a second",
 };
 
 /** @type {Limited} */

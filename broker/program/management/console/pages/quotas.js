@@ -5,7 +5,11 @@ import { perSecond, size, sizePerSecond } from "../format.js";
 import { RemoteTable } from "../table.js";
 
 /** @type {Record<string, (amount: number) => string>} */
-const UNITS = { "max-stored-bytes": size, "max-publish-bytes-per-second": sizePerSecond };
+const UNITS = {
+  "max-stored-bytes": size,
+  "max-publish-bytes-per-second": sizePerSecond,
+  "max-read-bytes-per-second": sizePerSecond,
+};
 
 /**
  * @param {any} quota

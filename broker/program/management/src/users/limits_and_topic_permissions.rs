@@ -163,6 +163,7 @@ pub(crate) fn limits_json(limits: &Limits) -> Json {
         (Quotas::STORED_BYTES, limits.quotas.stored_bytes),
         (Quotas::BYTE_RATE, limits.quotas.bytes_per_second),
         (Quotas::MESSAGE_RATE, limits.quotas.messages_per_second),
+        (Quotas::READ_RATE, limits.quotas.read_bytes_per_second),
     ];
     Json::Object(all.into_iter().filter_map(|(name, limit)| Some((name.to_owned(), json!(limit?)))).collect())
 }
@@ -179,14 +180,16 @@ fn set_limit(limits: &mut Limits, known: &[&str], name: &str, value: &Json) -> R
         Quotas::STORED_BYTES => &mut limits.quotas.stored_bytes,
         Quotas::BYTE_RATE => &mut limits.quotas.bytes_per_second,
         Quotas::MESSAGE_RATE => &mut limits.quotas.messages_per_second,
+        Quotas::READ_RATE => &mut limits.quotas.read_bytes_per_second,
         _ => &mut limits.channels,
     };
     *limit = u64::try_from(number).ok();
     Ok(())
 }
 
-const OF_VHOSTS: [&str; 5] = [CONNECTIONS, QUEUES, Quotas::STORED_BYTES, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE];
-const OF_USERS: [&str; 4] = [CONNECTIONS, CHANNELS, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE];
+const OF_VHOSTS: [&str; 6] =
+    [CONNECTIONS, QUEUES, Quotas::STORED_BYTES, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE, Quotas::READ_RATE];
+const OF_USERS: [&str; 5] = [CONNECTIONS, CHANNELS, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE, Quotas::READ_RATE];
 
 /// Reads all limits of a virtual host from definitions.
 pub(crate) fn vhost_limits_from(fields: &Map<String, Json>) -> Result<Limits, Refusal> {

@@ -16,6 +16,7 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             "certificateLogin",
             "queueLimit",
             "quotas",
+            "readQuotas",
             "audit",
             "authentication",
             holdfast_admin::authentication_config::EXTENDED_FEATURE,

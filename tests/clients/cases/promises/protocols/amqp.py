@@ -72,9 +72,18 @@ class Amqp(Client):
         self.channel.basic_qos(prefetch_count=1)
         self.channel.basic_consume("log", lambda *_: None)
 
-    @way("Read", "InternalQueues")
+    @way("Read", "InternalQueues", "ReadQuota")
     def get(self) -> None:
         self.channel.basic_get(self.queue)
+
+    @way("ReadQuota")
+    def receive(self, queue: str = "q", arguments: dict[str, str] | None = None) -> None:
+        self.channel.basic_qos(prefetch_count=1)
+        assert next(self.channel.consume(queue, arguments=arguments, inactivity_timeout=TIMEOUT))[0]
+
+    @way("ReadQuota")
+    def receive_from_a_stream(self) -> None:
+        self.receive("log", {"x-stream-offset": "first"})
 
     @way("Read", "InternalQueues")
     def purge(self) -> None:

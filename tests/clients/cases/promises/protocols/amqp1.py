@@ -55,6 +55,14 @@ class Amqp1(Client):
     def browse(self) -> None:
         self.connection.create_receiver(f"/queues/{self.queue}", options=Copy())
 
+    @way("ReadQuota")
+    def receive(self) -> None:
+        self.connection.create_receiver("/queues/q").receive()
+
+    @way("ReadQuota")
+    def receive_a_copy(self) -> None:
+        self.connection.create_receiver("/queues/q", options=Copy()).receive()
+
     @way("Read", "Configure", "TopicRead", "MaxQueues")
     def subscribe(self) -> None:
         self.connection.create_receiver(f"/topic/{self.key}")

@@ -48,7 +48,7 @@ class Http(Client):
     def bind(self) -> None:
         self.ask("POST", f"bindings/V/e/amq.topic/q/{self.queue}", routing_key=self.key)
 
-    @way("Read", "InternalQueues")
+    @way("Read", "InternalQueues", "ReadQuota")
     def get(self) -> None:
         self.ask("POST", f"queues/V/{self.queue}/get", count=1, ackmode="ack_requeue_true", encoding="auto")
 

@@ -78,6 +78,12 @@ class Mqtt(Client):
         self.connect(self.login.user, expiry=600)
         self.subscribe()
 
+    @way("ReadQuota")
+    def receive(self) -> None:
+        self.subscribe()
+        self.publish()
+        self.received(1)
+
     def job_queue(self) -> str:
         self.connect("worker", expiry=600)
         self.paho.manual_ack_set(True)

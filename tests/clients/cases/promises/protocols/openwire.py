@@ -38,6 +38,11 @@ class OpenWire(Client):
     def browse(self) -> None:
         self.connection.consume(Destination(self.queue), browses=True)
 
+    @way("ReadQuota")
+    def receive(self) -> None:
+        self.consume()
+        self.connection.receive()
+
     @way("Read", "Configure", "TopicRead", "MaxQueues")
     def subscribe(self) -> None:
         self.connection.consume(self.jms_topic)

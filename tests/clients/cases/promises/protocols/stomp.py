@@ -49,6 +49,11 @@ class Stomp(Client):
     def consume(self) -> None:
         self.do("subscribe", f"/amq/queue/{self.queue}", "s", "client")
 
+    @way("ReadQuota")
+    def receive(self) -> None:
+        self.consume()
+        self.messages.get(timeout=TIMEOUT)
+
     @way("Read", "Configure", "TopicRead", "MaxQueues")
     def subscribe(self) -> None:
         self.do("subscribe", f"/topic/{self.key}", "s")

@@ -7,7 +7,7 @@
 //! | `acl`, `acl_set`, `kafka_access` | a Kafka ACL; those of one user; all of them, and their commands |
 //! | `scram_credentials` | the credentials that Kafka's requests set |
 //! | `permission_map` | a map in which users share equal permissions |
-//! | `quotas` | the limits of stored bytes and of publish rates |
+//! | `quotas` | the limits of stored bytes and of rates |
 //! | `recreated_names` | tells a user or virtual host from a deleted one of the same name |
 
 pub(super) mod acl;

@@ -94,27 +94,42 @@ codec_struct! {
 /// The first byte of encoded limits has these flags. Without quotas, it is that of an `Option`, as in earlier versions.
 const HAS_CONNECTIONS: u8 = 1;
 const HAS_QUOTAS: u8 = 2;
+const HAS_READ_RATE: u8 = 4;
 
 impl Codec for Limits {
     fn encode(&self, out: &mut Writer) {
-        let quotas = Some(self.quotas).filter(|quotas| !quotas.is_empty());
-        out.u8(self.connections.map_or(0, |_| HAS_CONNECTIONS) | quotas.map_or(0, |_| HAS_QUOTAS));
+        let Quotas { stored_bytes, bytes_per_second, messages_per_second, read_bytes_per_second } = self.quotas;
+        let quotas = Some([stored_bytes, bytes_per_second, messages_per_second]).filter(|it| *it != [None; 3]);
+        let flags = [
+            self.connections.map(|_| HAS_CONNECTIONS),
+            quotas.map(|_| HAS_QUOTAS),
+            read_bytes_per_second.map(|_| HAS_READ_RATE),
+        ];
+        out.u8(flags.into_iter().flatten().sum());
         self.connections.iter().for_each(|connections| connections.encode(out));
         self.queues.encode(out);
         self.channels.encode(out);
-        quotas.iter().for_each(|quotas| quotas.encode(out));
+        quotas.iter().flatten().for_each(|quota| quota.encode(out));
+        read_bytes_per_second.iter().for_each(|rate| rate.encode(out));
     }
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let flags = input.u8()?;
-        if flags & !(HAS_CONNECTIONS | HAS_QUOTAS) != 0 {
+        if flags & !(HAS_CONNECTIONS | HAS_QUOTAS | HAS_READ_RATE) != 0 {
             return Err(DecodeError::Invalid("limits have an unknown flag"));
         }
+        let number = |flag: u8, input: &mut Reader| (flags & flag != 0).then(|| u64::decode(input)).transpose();
+        let quota = |input: &mut Reader| if flags & HAS_QUOTAS != 0 { Codec::decode(input) } else { Ok(None) };
         Ok(Limits {
-            connections: (flags & HAS_CONNECTIONS != 0).then(|| Codec::decode(input)).transpose()?,
+            connections: number(HAS_CONNECTIONS, input)?,
             queues: Codec::decode(input)?,
             channels: Codec::decode(input)?,
-            quotas: if flags & HAS_QUOTAS != 0 { Codec::decode(input)? } else { Quotas::default() },
+            quotas: Quotas {
+                stored_bytes: quota(input)?,
+                bytes_per_second: quota(input)?,
+                messages_per_second: quota(input)?,
+                read_bytes_per_second: number(HAS_READ_RATE, input)?,
+            },
         })
     }
 }

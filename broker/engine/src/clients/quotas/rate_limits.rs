@@ -1,5 +1,5 @@
-//! Enforces the publish rate limits of virtual hosts and users. Each limit applies to the whole cluster, so this member
-//! computes its own share.
+//! Keeps the accounts for the rate limits of virtual hosts and users. Each limit applies to the whole cluster, so this
+//! member computes its own share.
 
 use std::collections::BTreeMap;
 
@@ -20,29 +20,39 @@ const MEAN_OF_S: usize = 5;
 /// A member that is reachable keeps its part for this long without asking again. It may only be slow.
 const HEARD_FOR: Duration = Duration::from_secs(3);
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Direction {
+    #[default]
+    Publish,
+    Read,
+}
+
 struct Account {
     tenant: Tenant,
+    direction: Direction,
     messages: Option<TokenBucket>,
     bytes: Option<TokenBucket>,
-    /// What was published here in the present second, and in those before it.
+    /// What was charged here in the present second, and in those before it.
     seconds: [Amount; 1 + MEAN_OF_S],
     warning: Warning,
 }
 
 impl Account {
     fn buckets(&self) -> impl Iterator<Item = (&'static str, &TokenBucket)> {
-        let named = [(Quotas::MESSAGE_RATE, &self.messages), (Quotas::BYTE_RATE, &self.bytes)];
+        let of_bytes = if self.direction == Direction::Read { Quotas::READ_RATE } else { Quotas::BYTE_RATE };
+        let named = [(Quotas::MESSAGE_RATE, &self.messages), (of_bytes, &self.bytes)];
         named.into_iter().filter_map(|(name, bucket)| Some((name, bucket.as_ref()?)))
     }
 
-    fn published_lately(&self) -> Amount {
+    fn used_lately(&self) -> Amount {
         self.seconds[1..].iter().copied().fold(Amount::default(), Amount::plus)
     }
 
     fn warn_if_spent(&mut self, cx: &mut Cx) {
         let Some((name, bucket)) = self.buckets().find(|(_, bucket)| bucket.tokens() == 0) else { return };
         let (tenant, limit) = (&self.tenant, bucket.per_second);
-        let text = || format!("{tenant} is throttled by its quota {name} ({limit}): publish less, or raise the quota");
+        let verb = if self.direction == Direction::Read { "read" } else { "publish" };
+        let text = || format!("{tenant} is throttled by its quota {name} ({limit}): {verb} less, or raise the quota");
         self.warning.log(text, cx);
     }
 }
@@ -76,26 +86,32 @@ impl Gossip {
 
 #[derive(Default)]
 pub(super) struct RateLimits {
+    direction: Direction,
     of_vhosts: BTreeMap<String, Account>,
     of_users: BTreeMap<String, Account>,
     pub(super) wanted: Gossip,
-    pub(super) published: Gossip,
+    pub(super) used: Gossip,
     refilled_at: Instant,
     second_ends: Instant,
 }
 
 impl RateLimits {
+    pub(super) fn new(direction: Direction) -> Self {
+        Self { direction, ..Self::default() }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.of_vhosts.is_empty() && self.of_users.is_empty()
     }
 
-    pub(super) fn follow(&mut self, meta: &MetaMachine, now: Instant) {
+    /// Returns whether a limit of bytes is new, or lower than before.
+    pub(super) fn follow(&mut self, meta: &MetaMachine, now: Instant) -> bool {
         if self.is_empty() {
             (self.refilled_at, self.second_ends) = (now, now);
         }
-        let members = meta.members().count();
-        follow(&mut self.of_vhosts, meta.vhost_quotas(), |name| Tenant::Vhost { name }, members);
-        follow(&mut self.of_users, meta.user_quotas(), |name| Tenant::User { name }, members);
+        let (members, direction) = (meta.members().count(), self.direction);
+        follow(&mut self.of_vhosts, meta.vhost_quotas(), |name| Tenant::Vhost { name }, direction, members)
+            | follow(&mut self.of_users, meta.user_quotas(), |name| Tenant::User { name }, direction, members)
     }
 
     fn accounts(&self, owner: Owner<'_>) -> impl Iterator<Item = &Account> {
@@ -106,13 +122,27 @@ impl RateLimits {
         self.of_vhosts.get_mut(owner.vhost).into_iter().chain(self.of_users.get_mut(owner.user))
     }
 
-    /// What the owner may publish now. It is `u64::MAX` where there is no quota.
+    /// What the owner may publish or read now. It is `u64::MAX` where there is no quota.
     pub(super) fn allowance(&self, owner: Owner<'_>) -> Amount {
         let tokens = |bucket: &Option<TokenBucket>| bucket.as_ref().map_or(u64::MAX, TokenBucket::tokens);
         self.accounts(owner).fold(Amount { messages: u64::MAX, bytes: u64::MAX }, |min, account| Amount {
             messages: min.messages.min(tokens(&account.messages)),
             bytes: min.bytes.min(tokens(&account.bytes)),
         })
+    }
+
+    /// The lower of the owner's limits.
+    pub(super) fn bytes_per_second(&self, owner: Owner<'_>) -> Option<u64> {
+        self.accounts(owner).flat_map(|account| &account.bytes).map(|bucket| bucket.per_second).min()
+    }
+
+    /// Keeps bytes from others until they are released. They do not count as used.
+    pub(super) fn reserve(&mut self, owner: Owner<'_>, bytes: u64) {
+        self.accounts_mut(owner).flat_map(|account| &mut account.bytes).for_each(|bucket| bucket.take(bytes));
+    }
+
+    pub(super) fn release(&mut self, owner: Owner<'_>, bytes: u64) {
+        self.accounts_mut(owner).flat_map(|account| &mut account.bytes).for_each(|bucket| bucket.put_back(bytes));
     }
 
     pub(super) fn debt(&self, owner: Owner<'_>) -> Duration {
@@ -133,7 +163,7 @@ impl RateLimits {
 
     pub(super) fn tick(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         self.wanted.forget_silent(cluster, cx.now);
-        self.published.forget_silent(cluster, cx.now);
+        self.used.forget_silent(cluster, cx.now);
         if cx.now > self.refilled_at {
             self.refill(cluster, cx);
         }
@@ -157,7 +187,11 @@ impl RateLimits {
             }
         }
         if self.wanted.has_changed(&per_second) {
-            broadcast(&QuotaMessage::Wanted { per_second }, cluster, cx);
+            let message = match self.direction {
+                Direction::Publish => QuotaMessage::Wanted { per_second },
+                Direction::Read => QuotaMessage::ReadsWanted { per_second },
+            };
+            broadcast(&message, cluster, cx);
         }
     }
 
@@ -166,18 +200,22 @@ impl RateLimits {
         for account in self.of_vhosts.values_mut().chain(self.of_users.values_mut()) {
             account.seconds.rotate_right(1);
             account.seconds[0] = Amount::default();
-            if account.published_lately() != Amount::default() {
-                lately.insert(account.tenant.clone(), account.published_lately());
+            if account.used_lately() != Amount::default() {
+                lately.insert(account.tenant.clone(), account.used_lately());
             }
         }
-        if self.published.has_changed(&lately) {
-            broadcast(&QuotaMessage::Published { lately }, cluster, cx);
+        if self.used.has_changed(&lately) {
+            let message = match self.direction {
+                Direction::Publish => QuotaMessage::Published { lately },
+                Direction::Read => QuotaMessage::Read { lately },
+            };
+            broadcast(&message, cluster, cx);
         }
     }
 
     pub(super) fn uses(&self) -> impl Iterator<Item = QuotaUse> {
         self.of_vhosts.values().chain(self.of_users.values()).flat_map(|account| {
-            let all = self.published.of(&account.tenant).fold(account.published_lately(), Amount::plus);
+            let all = self.used.of(&account.tenant).fold(account.used_lately(), Amount::plus);
             account.buckets().map(move |(quota, bucket)| {
                 let used = if quota == Quotas::MESSAGE_RATE { all.messages } else { all.bytes } / MEAN_OF_S as u64;
                 QuotaUse { tenant: account.tenant.clone(), quota, limit: bucket.per_second, used }
@@ -190,20 +228,30 @@ fn follow<'a>(
     accounts: &mut BTreeMap<String, Account>,
     quotas: impl Iterator<Item = (&'a str, Quotas)>,
     tenant: fn(String) -> Tenant,
+    direction: Direction,
     members: usize,
-) {
-    let mut before = std::mem::take(accounts);
-    for (name, quotas) in quotas.filter(|(_, it)| it.messages_per_second.or(it.bytes_per_second).is_some()) {
+) -> bool {
+    let (mut before, mut is_stricter) = (std::mem::take(accounts), false);
+    for (name, quotas) in quotas {
+        let (messages, bytes) = match direction {
+            Direction::Publish => (quotas.messages_per_second, quotas.bytes_per_second),
+            Direction::Read => (None, quotas.read_bytes_per_second),
+        };
+        if messages.or(bytes).is_none() {
+            continue;
+        }
         let mut account = before.remove(name).unwrap_or_else(|| Account {
             tenant: tenant(name.to_owned()),
+            direction,
             messages: None,
             bytes: None,
             seconds: Default::default(),
             warning: Warning::default(),
         });
-        account.messages =
-            quotas.messages_per_second.map(|it| TokenBucket::with_rate(account.messages.as_ref(), it, members));
-        account.bytes = quotas.bytes_per_second.map(|it| TokenBucket::with_rate(account.bytes.as_ref(), it, members));
+        is_stricter |= bytes.is_some_and(|new| account.bytes.as_ref().is_none_or(|old| new < old.per_second));
+        account.messages = messages.map(|it| TokenBucket::with_rate(account.messages.as_ref(), it, members));
+        account.bytes = bytes.map(|it| TokenBucket::with_rate(account.bytes.as_ref(), it, members));
         accounts.insert(name.to_owned(), account);
     }
+    is_stricter
 }
