@@ -1,4 +1,4 @@
-//! Carries out the Kafka requests about ACLs and SCRAM credentials.
+//! Carries out the Kafka requests about ACLs, SCRAM credentials and client quotas.
 
 use holdfast_kafka::Code;
 use holdfast_kafka::access::AccessPlan;

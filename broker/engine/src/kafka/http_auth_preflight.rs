@@ -114,6 +114,7 @@ pub(super) fn may_start(request: &Request, pattern: Option<&String>, context: &m
         Request::DescribeAcls(_)
         | Request::CreateAcls(_)
         | Request::DeleteAcls(_)
+        | Request::AlterClientQuotas(_)
         | Request::DescribeUserScramCredentials(_)
         | Request::AlterUserScramCredentials(_) => {}
         // These need no login.

@@ -20,7 +20,7 @@
 //! | `fetch`, `list_offsets`, `describe_log_dirs` | Fetch; ListOffsets; DescribeLogDirs |
 //! | `fetch_filler` | what moves a consumer to an end that has no record before it |
 //! | `topic_requests` | the requests that read or change the metadata |
-//! | `access_requests` | the requests about ACLs and SCRAM credentials |
+//! | `access_requests` | the requests about ACLs, SCRAM credentials and client quotas |
 //! | `coordinator_forwarding`, `pending_queries` | the requests for the coordinator; what a gateway asks leaders |
 //! | `peer_query_handler`, `coordinator` | a leader's answers; the coordinators that run here |
 //! | `consumer_lag` | the offsets of groups, at the leaders of their partitions |

@@ -218,6 +218,8 @@ pub fn of_response(response: &Response) -> Vec<Event> {
         Response::DescribeAcls(_)
         | Response::CreateAcls(_)
         | Response::DeleteAcls(_)
+        | Response::DescribeClientQuotas(_)
+        | Response::AlterClientQuotas(_)
         | Response::DescribeUserScramCredentials(_)
         | Response::AlterUserScramCredentials(_) => Vec::new(),
         // These need no permission. A login has its own record.
@@ -228,7 +230,6 @@ pub fn of_response(response: &Response) -> Vec<Event> {
         | Response::SaslAuthenticate(_)
         | Response::ApiVersions(_)
         | Response::ListTransactions(_)
-        | Response::DescribeClientQuotas(_)
         | Response::DescribeCluster(_) => Vec::new(),
     }
 }

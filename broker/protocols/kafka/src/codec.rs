@@ -187,7 +187,7 @@ macro_rules! numbers {
     )* };
 }
 
-numbers!(i8, i16, i32, i64, u64, u128);
+numbers!(i8, i16, i32, i64, u64, u128, f64);
 
 impl Wire for bool {
     fn read(input: &mut Reader) -> Result<Self, Malformed> {

@@ -29,6 +29,8 @@ const PRODUCE_WITHOUT_TRANSACTIONS: i16 = 9;
 const FETCH_BY_NAME: i16 = 12;
 /// These are advertised from [`MachineVersion::KAFKA_ACLS`] on.
 const ABOUT_ACCESS: [i16; 5] = [30, 31, 48, 50, 51];
+/// It is advertised from [`MachineVersion::CLIENT_QUOTAS`] on.
+const ALTER_CLIENT_QUOTAS: i16 = 49;
 /// Only Produce requests may be larger. The others are decoded and answered within one round.
 const MAX_OTHER_BYTES: usize = 8 << 20;
 
@@ -115,6 +117,7 @@ apis! {
     46 ListPartitionReassignments [0, 0, 0] ListReassignmentsRequest ListReassignmentsResponse
     47 OffsetDelete [0, 0, NEVER] OffsetDeleteRequest OffsetDeleteResponse
     48 DescribeClientQuotas [0, 1, 1] DescribeQuotasRequest DescribeQuotasResponse
+    49 AlterClientQuotas [0, 1, 1] AlterQuotasRequest AlterQuotasResponse
     50 DescribeUserScramCredentials [0, 0, 0] DescribeCredentialsRequest DescribeCredentialsResponse
     51 AlterUserScramCredentials [0, 0, 0] AlterCredentialsRequest AlterCredentialsResponse
     60 DescribeCluster [0, 1, 0] DescribeClusterRequest DescribeClusterResponse
@@ -178,6 +181,7 @@ impl Header {
         let offered = |Api { range, .. }: &Api| match range.key {
             FETCH if cluster < MachineVersion::FETCH_BY_ID => Some(ApiRange { highest: FETCH_BY_NAME, ..*range }),
             key if cluster < MachineVersion::KAFKA_ACLS && ABOUT_ACCESS.contains(&key) => None,
+            ALTER_CLIENT_QUOTAS if cluster < MachineVersion::CLIENT_QUOTAS => None,
             _ if has_transactions => Some(range.clone()),
             PRODUCE => Some(ApiRange { highest: PRODUCE_WITHOUT_TRANSACTIONS, ..*range }),
             key => (!ABOUT_TRANSACTIONS.contains(&key)).then(|| range.clone()),

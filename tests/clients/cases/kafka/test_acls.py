@@ -294,6 +294,16 @@ class Tools(AclCase):
         self.tool(configs, f"--alter {user} --delete-config SCRAM-SHA-512")
         self.assertNotIn(self.user, self.tool(configs, "--describe --entity-type users"))
 
+    @pytest.mark.needs("kafka-java")
+    def test_kafka_configs_sets_quotas(self) -> None:
+        configs, user = "kafka.admin.ConfigCommand", f"--entity-type users --entity-name {self.user}"
+        self.tool(configs, f"--alter {user} --add-config consumer_byte_rate=2000,producer_byte_rate=1000")
+        self.assertIn("consumer_byte_rate=2000.0", self.tool(configs, f"--describe {user}"))
+        self.tenant.audited(action="quota.set", object=self.user, outcome="success")
+        self.assertRaises(subprocess.CalledProcessError, self.tool, configs, f"--alter {user} --add-config request_percentage=50")
+        self.tool(configs, f"--alter {user} --delete-config producer_byte_rate")
+        self.assertEqual(self.tenant.cluster.api("GET", "users", self.user)["limits"], {"max-read-bytes-per-second": 2000})
+
     @pytest.mark.needs("kafka-sarama")
     def test_the_calls_of_terraforms_provider(self) -> None:
         subprocess.run([INSTALLED / "sarama", f"{HOST}:{self.login.ports['kafka']}", f"{self.vhost}:guest", f"new{self.user}"], check=True, timeout=PATIENCE)

@@ -391,7 +391,7 @@ class Audit(EachWay):
 
 @column([KafkaByAcls])
 class Administrator(EachWay):
-    """All permissions together do not let a user manage ACLs or credentials."""
+    """All permissions together do not let a user manage ACLs, credentials or quotas."""
 
     def check(self, protocol: type[Client], way: Way) -> None:
         login = self.tenant.user(tags="policymaker")

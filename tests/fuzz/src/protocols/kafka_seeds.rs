@@ -209,12 +209,17 @@ fn access() -> Vec<Request> {
         salt: vec![1; 16].into(),
         salted_password: vec![2; 32].into(),
     };
+    let quota = QuotaAlteration {
+        entity: vec![EntityPart { entity_type: "user".into(), name: Some("ann".into()) }],
+        edits: vec![QuotaEdit { key: "consumer_byte_rate".into(), value: 1e9, removes: false }],
+    };
     vec![
         request!(AlterUserScramCredentials { upsertions: vec![credential] }),
         request!(DescribeUserScramCredentials { users: vec![UserName { name: "ann".into() }] }),
         request!(CreateAcls { acls: vec![acl] }),
         request!(DescribeAcls { name: Some("t".into()) }),
         request!(DeleteAcls { filters: vec![AclFilter::default()] }),
+        request!(AlterClientQuotas { entries: vec![quota] }),
         request!(DescribeClientQuotas { filters: vec![QuotaFilter::default()] }),
     ]
 }

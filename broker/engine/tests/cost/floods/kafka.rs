@@ -162,6 +162,10 @@ fn repetition(empty: &Request, number: u32) -> Request {
             let deletions = vec![OldCredential { user: own, mechanism: 1 }];
             Request::AlterUserScramCredentials(AlterCredentialsRequest { deletions, ..it })
         }
+        Request::AlterClientQuotas(it) => {
+            let entry = QuotaAlteration { entity: Vec::new(), edits: vec![QuotaEdit::default()] };
+            Request::AlterClientQuotas(AlterQuotasRequest { entries: vec![entry; 100], ..it })
+        }
         Request::ListGroups(_)
         | Request::ListTransactions(_)
         | Request::ListPartitionReassignments(_)

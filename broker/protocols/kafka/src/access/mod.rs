@@ -1,9 +1,10 @@
-//! Handles the requests that read and change Kafka's ACLs and SCRAM credentials.
+//! Handles the requests that read and change Kafka's ACLs, SCRAM credentials and client quotas.
 //!
 //! | file | holds |
 //! |---|---|
 //! | `acl_requests`, `acl_filter` | DescribeAcls, CreateAcls and DeleteAcls; which ACLs a filter matches |
 //! | `scram_requests` | DescribeUserScramCredentials and AlterUserScramCredentials |
+//! | `quota_requests` | DescribeClientQuotas and AlterClientQuotas |
 //! | `authorized_operations` | what descriptions report that the client may do |
 //! | `cluster_requests` | the other requests that need an ACL on the cluster |
 
@@ -11,6 +12,7 @@ mod acl_filter;
 mod acl_requests;
 mod authorized_operations;
 mod cluster_requests;
+mod quota_requests;
 mod scram_requests;
 
 use holdfast_machines::meta::{KafkaAccessCommand, Refusal};
@@ -22,7 +24,7 @@ use crate::supported_apis::{Request, Response};
 use crate::topics::View;
 use crate::{Code, Failure};
 
-/// The most ACLs or credentials that one request changes, as in Kafka.
+/// The most ACLs, credentials or quotas that one request changes, as in Kafka.
 const MAX_CHANGES: usize = 10_000;
 
 /// What a request leads to. All of it holds once the metadata group has accepted the command.
@@ -70,6 +72,11 @@ impl AccessPlan {
                     *result = AlteredUser { user: std::mem::take(&mut result.user), code, text: text() };
                 }
             }
+            Response::AlterClientQuotas(all) => {
+                for result in all.results.iter_mut().filter(|it| it.code == Code::NONE) {
+                    (result.code, result.text) = (code, text());
+                }
+            }
             _ => {}
         }
     }
@@ -99,6 +106,10 @@ impl View<'_> {
             Request::DeleteAcls(request) => self.delete_acls(request),
             Request::DescribeUserScramCredentials(request) => self.describe_credentials(request),
             Request::AlterUserScramCredentials(request) => self.alter_credentials(request, offers_scram),
+            Request::DescribeClientQuotas(filter) => {
+                self.cluster_denial(request).unwrap_or_else(|| self.describe_quotas(filter))
+            }
+            Request::AlterClientQuotas(request) => self.alter_quotas(request),
             other => return self.cluster_denial(other),
         };
         if let Some(Err(refusal)) = plan.command.as_ref().map(|command| self.meta.check_kafka_access(command)) {

@@ -1,4 +1,5 @@
-//! The types for the Kafka requests and responses about ACLs (KIP-140) and SCRAM credentials (KIP-554).
+//! The types for the Kafka requests and responses about ACLs (KIP-140), SCRAM credentials (KIP-554) and client quotas
+//! (KIP-546).
 
 use bytes::Bytes;
 
@@ -42,4 +43,18 @@ structures! {
     NewCredential { user: String, mechanism: i8, iterations: i32, salt: Bytes, salted_password: Bytes }
     AlterCredentialsResponse { throttle_ms: i32, results: Vec<AlteredUser> }
     AlteredUser { user: String, code: Code, text: Option<String> }
+
+    DescribeQuotasRequest { filters: Vec<QuotaFilter>, is_strict: bool }
+    QuotaFilter { entity_type: String, match_type: i8, name: Option<String> }
+    DescribeQuotasResponse { throttle_ms: i32, code: Code, text: Option<String>, quotas: Vec<EntityQuotas> }
+    EntityQuotas { entity: Vec<EntityPart>, values: Vec<QuotaValue> }
+    /// Without a name, it is the default for all of its type.
+    EntityPart { entity_type: String, name: Option<String> }
+    QuotaValue { key: String, value: f64 }
+
+    AlterQuotasRequest { entries: Vec<QuotaAlteration>, validate_only: bool }
+    QuotaAlteration { entity: Vec<EntityPart>, edits: Vec<QuotaEdit> }
+    QuotaEdit { key: String, value: f64, removes: bool }
+    AlterQuotasResponse { throttle_ms: i32, results: Vec<AlteredEntity> }
+    AlteredEntity { code: Code, text: Option<String>, entity: Vec<EntityPart> }
 }

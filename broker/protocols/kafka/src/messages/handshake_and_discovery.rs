@@ -56,9 +56,4 @@ structures! {
         port: i32 [0..=3], found: Vec<FoundCoordinator> [4..],
     }
     FoundCoordinator { key: String, id: i32 = -1, host: String, port: i32 = -1, code: Code, text: Option<String> }
-
-    DescribeQuotasRequest { filters: Vec<QuotaFilter>, is_strict: bool }
-    QuotaFilter { entity_type: String, match_type: i8, name: Option<String> }
-    /// `quotas` is always empty.
-    DescribeQuotasResponse { throttle_ms: i32, code: Code, text: Option<String>, quotas: Vec<i8> }
 }

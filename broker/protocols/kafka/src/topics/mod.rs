@@ -78,8 +78,6 @@ impl View<'_> {
                 Response::AlterPartitionReassignments(self.reassign(request, changes))
             }
             Request::ListPartitionReassignments(_) => Response::ListPartitionReassignments(Default::default()),
-            // `kafka-configs.sh` asks for a user's quotas before it shows or changes its credentials.
-            Request::DescribeClientQuotas(_) => Response::DescribeClientQuotas(Default::default()),
             _ => return None,
         };
         self.add_authorized_operations(request, &mut response);

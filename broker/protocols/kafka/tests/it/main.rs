@@ -4,6 +4,7 @@ mod batches;
 mod cleaner;
 mod coordinator;
 mod groups;
+mod quotas;
 mod requests;
 mod stored_groups;
 mod topics;

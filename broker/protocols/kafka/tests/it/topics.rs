@@ -12,7 +12,7 @@ use holdfast_machines::meta::{ExpectedMember, MetaCommand, MetaMachine, NewMembe
 use crate::wire::{received, sent};
 
 /// One member, with the topic `t` of two partitions.
-fn cluster() -> MetaMachine {
+pub fn cluster() -> MetaMachine {
     let mut meta = MetaMachine::new();
     let init = MetaCommand::Init {
         cluster_id: "c".into(),

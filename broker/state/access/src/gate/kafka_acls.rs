@@ -48,6 +48,11 @@ impl<'a> Gate<'a> {
         self.kafka == Some(KafkaLogin::Authenticated) && self.identity.has_tag(self.meta, "administrator")
     }
 
+    /// Users belong to the whole cluster, so only administrators see the quotas of others.
+    pub fn sees_quotas_of(&self, user: &str) -> bool {
+        self.identity.name == user || self.administers_kafka()
+    }
+
     pub(super) fn acls_allow(&self, operation: Operation, resource: AclResource, name: &str) -> bool {
         let Some(operation) = operation.in_acls() else { return false };
         self.has_acl(operation, resource, name)

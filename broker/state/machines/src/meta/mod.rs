@@ -36,6 +36,7 @@ mod topology;
 pub use access::acl::{Acl, AclOperation, AclPattern, AclResource, InvalidAcl};
 pub use access::acl_set::AclSet;
 pub use access::kafka_access::{KafkaAccessCommand, UserAcls};
+pub use access::kafka_quotas::{ByteRate, QuotaChange};
 pub use access::password::StoredPassword;
 pub use access::quotas::Quotas;
 pub use access::recreated_names::AccessEra;

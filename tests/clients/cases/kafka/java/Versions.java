@@ -74,7 +74,7 @@ public class Versions {
         // These need content, so real clients cover them.
         if (api.name.matches("Sasl.*|Produce|WriteTxnMarkers")) continue;
         // test_authorizer.py compares these, with a Kafka that has an authorizer.
-        if (api.name.matches(".*Acls|.*ScramCredentials|DescribeClientQuotas")) continue;
+        if (api.name.matches(".*Acls|.*ScramCredentials|.*ClientQuotas")) continue;
         for (short version = api.oldestVersion(); version <= ((Struct) offered).getShort("max_version"); version++) {
           text = api == ApiKeys.DELETE_TOPICS ? "absent" : api == ApiKeys.METADATA && version < 4 ? args[2] : topic;
           String ours = codes(args[0], api, version), theirs = codes(args[1], api, version);

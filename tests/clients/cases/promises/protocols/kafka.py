@@ -1,6 +1,7 @@
 """Kafka, with librdkafka."""
 
 import contextlib
+import struct
 from typing import Any, ClassVar
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -138,7 +139,7 @@ class Kafka(Client):
         producer.send_offsets_to_transaction([TopicPartition("log", 0, 1)], self.consumer().consumer_group_metadata(), TIMEOUT)
         producer.commit_transaction(TIMEOUT)
 
-    @way("Read")
+    @way("Read", "ReadQuota")
     def fetch(self, offset: int = 0) -> list[Any]:
         consumer = self.consumer()
         consumer.assign([TopicPartition("log", 0, offset)])
@@ -202,6 +203,13 @@ class Kafka(Client):
     def describe_credentials(self) -> None:
         """librdkafka 2.16 crashes if this request is denied, also by Kafka."""
         self.ask(50, 0, bytes(3), code_at=5)
+
+    @way("Administrator")
+    def set_quota(self) -> None:
+        """librdkafka has no such call."""
+        kind, user, key = (len(it).to_bytes(2) + it.encode() for it in ("user", self.login.user, "consumer_byte_rate"))
+        one = (1).to_bytes(4)
+        self.ask(49, 0, one + one + kind + user + one + key + struct.pack(">d??", 1e9, False, False), code_at=8)
 
     @way("Configure", "MaxQueues", "Audit")
     def create_topic(self, name: str = "new", config: dict[str, str] | None = None) -> None:

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::acl_set::AclSet;
+use super::kafka_quotas::QuotaChange;
 use super::scram_credentials::CredentialChange;
 use crate::codec::{codec_enum, codec_struct};
 use crate::meta::machine::{MetaMachine, Outcome};
@@ -43,6 +44,10 @@ pub enum KafkaAccessCommand {
         user: String,
         is_managed: bool,
     },
+    /// Needs [`crate::MachineVersion::CLIENT_QUOTAS`].
+    AlterQuotas {
+        quotas: Vec<QuotaChange>,
+    },
 }
 
 codec_enum!(KafkaAccessCommand, "command about Kafka's access" {
@@ -52,6 +57,7 @@ codec_enum!(KafkaAccessCommand, "command about Kafka's access" {
     4 => ReplaceAcls { vhost, user, acls, is_managed },
     5 => DropPendingAcls { user },
     6 => MarkUser { user, is_managed },
+    7 => AlterQuotas { quotas },
 });
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -166,6 +172,9 @@ impl MetaMachine {
             KafkaAccessCommand::AlterCredentials { credentials } => {
                 credentials.iter().try_for_each(|it| self.check_credentials_alterable(&it.user))?;
             }
+            KafkaAccessCommand::AlterQuotas { quotas } => {
+                quotas.iter().try_for_each(|it| self.check_quotas_alterable(&it.user))?;
+            }
             KafkaAccessCommand::DropPendingAcls { .. } | KafkaAccessCommand::MarkUser { .. } => {}
         }
         check_count(total, MAX_ACLS, "the cluster")
@@ -192,6 +201,7 @@ impl MetaMachine {
             KafkaAccessCommand::AlterCredentials { credentials } => {
                 credentials.into_iter().for_each(|change| self.alter_credential(change));
             }
+            KafkaAccessCommand::AlterQuotas { quotas } => quotas.iter().for_each(|change| self.alter_quota(change)),
             KafkaAccessCommand::ReplaceAcls { vhost, user, acls, is_managed } => {
                 self.vhost_mut(&vhost)?;
                 self.kafka_access.edit(&vhost, &user, |own| {

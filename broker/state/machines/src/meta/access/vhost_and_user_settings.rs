@@ -200,6 +200,10 @@ impl Tenants {
         exchanges.map(permission).collect()
     }
 
+    pub(super) fn set_user_limits(&mut self, user: &str, limits: Limits) {
+        set_limits(&mut self.user_limits, user, limits);
+    }
+
     pub(in crate::meta) fn vhost_deleted(&mut self, name: &str) {
         self.topics.remove(name);
         self.vhost_limits.remove(name);
@@ -348,7 +352,7 @@ impl MetaMachine {
         if !self.users.contains_key(user) {
             return Err(Refusal { code: 404, text: format!("no user '{user}'") });
         }
-        set_limits(&mut self.tenants.user_limits, user, limits);
+        self.tenants.set_user_limits(user, limits);
         changes.push(Change::Access);
         Ok(MetaReply::Done)
     }
