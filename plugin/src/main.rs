@@ -69,7 +69,7 @@ enum Command {
     ResumeQueue(queue_incident_commands::QueueArguments),
     /// List a queue's unacknowledged messages with their consumers, the oldest first
     Unacked(queue_incident_commands::ListArguments),
-    /// Close a client's connection, which requeues its unacknowledged messages
+    /// Close a client's connection, or all of a user, which requeues their unacknowledged messages
     CloseConnection(queue_incident_commands::CloseArguments),
     /// List Kafka topics with their size, throughput and lag
     Topics(kafka_commands::TopicsArguments),

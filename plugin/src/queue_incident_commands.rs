@@ -49,8 +49,11 @@ pub struct CloseArguments {
     #[arg(value_parser = object_name)]
     cluster: Option<String>,
     /// The connection's name, as `unacked` shows it
-    #[arg(long, value_name = "NAME")]
-    connection: String,
+    #[arg(long, value_name = "NAME", required_unless_present = "broker_user")]
+    connection: Option<String>,
+    /// Close all connections of this user instead, such as after a change of its password
+    #[arg(long, value_name = "NAME", conflicts_with = "connection")]
+    broker_user: Option<String>,
 }
 
 impl QueueArguments {
@@ -108,7 +111,11 @@ pub async fn unacked(connection: &Connection, output: Output, arguments: ListArg
 }
 
 pub async fn close(connection: &Connection, output: Output, arguments: CloseArguments) -> Result<Exit> {
-    let (broker, name) = (reach(connection, arguments.cluster.as_deref()).await?, arguments.connection);
+    let broker = reach(connection, arguments.cluster.as_deref()).await?;
+    if let Some(user) = arguments.broker_user {
+        return close_all_of(&user, &broker, output).await;
+    }
+    let name = arguments.connection.unwrap_or_default();
     match broker.call(Method::DELETE, &format!("/api/connections/{}", percent_encoded(&name))).await {
         Err(CallError::Refused { status: 404, .. }) => {
             Err(anyhow!("there is no connection '{name}'; it may have ended"))
@@ -117,6 +124,17 @@ pub async fn close(connection: &Connection, output: Output, arguments: CloseArgu
     }?;
     let text = format!("'{name}' is closed. Its unacknowledged messages return to their queues.");
     output.print(&json!({ "closed": name }), &text).map(|()| Exit::Done)
+}
+
+async fn close_all_of(user: &str, broker: &Broker, output: Output) -> Result<Exit> {
+    let path = format!("/api/connections/username/{}", percent_encoded(user));
+    let failure = || format!("cannot close the connections of user '{user}'");
+    let listed = broker.get(&format!("{path}?columns=name")).await.with_context(failure)?;
+    broker.call(Method::DELETE, &path).await.with_context(failure)?;
+    let closed = listed.as_array().map_or(0, Vec::len);
+    output
+        .print(&json!({ "closed": closed }), &format!("Closed connections of '{user}': {closed}."))
+        .map(|()| Exit::Done)
 }
 
 fn screen(page: &Value) -> String {

@@ -442,6 +442,22 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
         ManagementAction::PutUser(user) => {
             Ok(MetaCommand::PutUser { user: super::storable_password_hashes::checked(user, meta)? })
         }
+        ManagementAction::PutUserAndDisconnect(_) if version < MachineVersion::DISCONNECTED_USERS => Err(refused(
+            AdminErrorKind::Unavailable,
+            "a change of a password can close connections once all members run this release",
+            "change the password alone, and then run rabbitmqctl close_all_user_connections",
+        )),
+        ManagementAction::PutUserAndDisconnect(user) if meta.is_some_and(|it| it.is_managed_user(&user.name)) => {
+            Err(refused(
+                AdminErrorKind::BadRequest,
+                format!("the operator manages user '{}', and would restore the old password", user.name),
+                "change the Secret of its User, and then run rabbitmqctl close_all_user_connections",
+            ))
+        }
+        ManagementAction::PutUserAndDisconnect(user) => {
+            need_user(&user.name)?;
+            Ok(MetaCommand::PutUserAndDisconnect { user: super::storable_password_hashes::checked(user, meta)? })
+        }
         ManagementAction::PutUserWithoutVerifiers(user) => {
             let mut user = super::storable_password_hashes::checked(user, meta)?;
             holdfast_machines::meta::StoredPassword::drop_verifiers(&mut user.hash);

@@ -76,6 +76,8 @@ pub enum ManagementAction {
     PutUser(NewUser),
     /// The same, and the user has no SCRAM verifiers afterwards, even if its hash stays.
     PutUserWithoutVerifiers(NewUser),
+    /// As `PutUser`, and closes the user's connections on all members, also on those that are cut off now.
+    PutUserAndDisconnect(NewUser),
     /// Replaces the permissions of a user in a virtual host.
     SetPermissions(PermissionRecord),
     /// Removes the permissions of a user in a virtual host.

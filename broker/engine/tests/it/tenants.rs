@@ -123,6 +123,6 @@ fn a_lagging_member_closes_the_connections_of_a_user_who_was_created_again() {
         assert_eq!(cluster.admin(0, action), Ok(AdminReply::Done));
     }
     cluster.repair();
-    assert_eq!(reason(old.method(&mut cluster).1), "320 CONNECTION_FORCED - the user was deleted");
+    assert!(reason(old.method(&mut cluster).1).ends_with("the user was created again"));
     assert_eq!(cluster.connect(2).try_log_in(&mut cluster, "guest", "new", "/"), Method::ConnectionOpenOk {});
 }

@@ -116,6 +116,7 @@ fn router(management: Arc<Management>) -> Router {
     let api = Router::new()
         .merge(users::vhosts_users_permissions::router())
         .merge(users::authentication_routes::router())
+        .merge(users::change_password::router())
         .merge(users::deletion_protection::router())
         .merge(users::kafka_acls::router())
         .merge(users::limits_and_topic_permissions::router())

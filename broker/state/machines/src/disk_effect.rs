@@ -212,6 +212,7 @@ impl MetaCommand {
             | Self::RaiseVersion { .. }
             | Self::PutVhost { .. }
             | Self::PutUser { .. }
+            | Self::PutUserAndDisconnect { .. }
             | Self::SetPermissions { .. }
             | Self::SetTopicPermission { .. }
             | Self::KafkaAccess { .. }

@@ -222,6 +222,8 @@ impl MachineVersion {
     pub const FINDINGS: MachineVersion = MachineVersion(14);
     /// Limits may have a rate of bytes read and one of new producers, and Kafka's requests may set quotas.
     pub const CLIENT_QUOTAS: MachineVersion = MachineVersion(14);
+    /// Adds [`crate::meta::MetaCommand::PutUserAndDisconnect`].
+    pub const DISCONNECTED_USERS: MachineVersion = MachineVersion(14);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(14);
 }

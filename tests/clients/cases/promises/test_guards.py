@@ -229,6 +229,19 @@ class DeletedUser(Revocation):
         self.tenant.permit(user)
 
 
+@column(ALL)
+class ChangedPassword(Revocation):
+    """Only an administrator can change it."""
+
+    def revoke(self, user: str) -> None:
+        route, body = ("PUT", "holdfast", "users", user, "password"), {"password": "another", "close_connections": True}
+        other = self.tenant.user(tags="policymaker,monitoring")
+        self.assertEqual(self.cluster.ask(*route, body=body, login=f"{other.user}:{other.password}")[0], 401)
+        self.assertEqual(self.cluster.ask(*route, body={"password": "another", "close": True})[0], 400)
+        self.cluster.api(*route, body=body)
+        self.tenant.audited(action="http.put", object=f"/api/holdfast/users/{user}/password", outcome="success")
+
+
 @column(ALL + LOGINS)
 class MaxConnections(Guard):
     def cell(self, protocol: type[Client]) -> None:
@@ -316,6 +329,25 @@ class VhostRate(Quota):
 @column(ALL)
 class UserRate(Quota):
     name, is_of_user = "max-publish-bytes-per-second", True
+
+
+@column(ALL)
+class ReadQuota(EachWay):
+    """A quota of 0 lets nothing out. The reader goes on once it is raised."""
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        login = self.tenant.user()
+        limit = "PUT", "user-limits", login.user, "max-read-bytes-per-second"
+        self.cluster.api(*limit, body={"value": 0})
+        warning = f"user '{login.user}' is throttled by its quota {limit[-1]}"
+        with ThreadPoolExecutor() as pool:
+            attempt = pool.submit(self.allowed, protocol(login), way)
+            try:
+                until("the warning", lambda: any(warning in log.read_text() for log in self.cluster.logs()))
+                self.assertFalse(attempt.done())
+            finally:
+                self.cluster.api(*limit, body={"value": 1_000_000})
+        attempt.result()
 
 
 class Worker(Guard):

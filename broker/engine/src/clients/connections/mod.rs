@@ -161,10 +161,14 @@ impl Connections {
         }
     }
 
-    /// Closes the connections of deleted users, as RabbitMQ does.
+    /// Closes the connections of deleted users, as RabbitMQ does, and those that were to end with a password.
     pub(crate) fn close_clients_of_deleted_users(&mut self, cluster: &Cluster, cx: &Cx) {
         let Some(meta) = cluster.metadata() else { return };
-        self.close_if(|endpoint| endpoint.has_lost_user(meta).then(|| "the user was deleted".into()), cx);
+        let why = |endpoint: &Endpoint| match endpoint.identity.is_deleted(meta) {
+            true => "the user was deleted",
+            false => "the user's password was changed, or the user was created again",
+        };
+        self.close_if(|endpoint| endpoint.has_lost_user(meta).then(|| why(endpoint).into()), cx);
     }
 
     /// Closes the connections to deleted virtual hosts, as RabbitMQ does.

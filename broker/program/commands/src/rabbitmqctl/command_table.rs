@@ -109,7 +109,7 @@ static COMMANDS: &[Command] = &[
     list("list_users", &[]),
     change("add_user USER [PASSWORD]", &["pre-hashed-password"]),
     change("delete_user USER", &[]),
-    change("change_password USER [PASSWORD]", &[]),
+    change("change_password USER [PASSWORD]", &["close-connections"]),
     change("clear_password USER", &[]),
     change("authenticate_user USER [PASSWORD]", &[]),
     ctl(Kind::Hash, "hash_password [PASSWORD]", &[]),

@@ -24,6 +24,10 @@ pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> 
             is_free(api, &format!("users/{}", segment(user)), &format!("user \"{user}\" already exists")).await?;
             api.put(&format!("users/{}", segment(user)), body).await
         }
+        ("change_password", [user, given @ ..]) if args.close_connections => {
+            let body = json!({ "password": password(given)?, "close_connections": true });
+            api.put(&format!("holdfast/users/{}/password", segment(user)), body).await
+        }
         ("change_password", [user, given @ ..]) => {
             let password = password(given)?;
             let tags = api.get(&format!("users/{}", segment(user))).await?["tags"].clone();

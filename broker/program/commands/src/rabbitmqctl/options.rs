@@ -65,6 +65,9 @@ pub struct CtlArgs {
     /// The password is a hash, as RabbitMQ makes it.
     #[arg(long)]
     pub(super) pre_hashed_password: bool,
+    /// Close the user's connections when its password is changed.
+    #[arg(long)]
+    pub(super) close_connections: bool,
     /// The user whose limits are listed.
     #[arg(long)]
     pub(super) user: Option<String>,

@@ -175,8 +175,16 @@ function setPassword(user, refresh) {
   ask({
     title: `New password of ${user.name}`,
     action: "Set",
-    fields: [{ name: "password", label: "Password", kind: "password", required: true }],
-    act: async ({ password }) => {
+    fields: [
+      { name: "password", label: "Password", kind: "password", required: true },
+      { name: "close", label: "Close the user's connections", kind: "check", hint: "Otherwise they stay open." },
+    ],
+    act: async ({ password, close }) => {
+      if (close === "true") {
+        await put(`holdfast/users/${path(user.name)}/password`, { password, close_connections: true });
+        await refresh();
+        return "The password is set, and the connections are closed.";
+      }
       // The tags may have changed since the table was drawn.
       const { tags } = await get(`users/${path(user.name)}`);
       await put(`users/${path(user.name)}`, { password, tags: tags.join(",") });

@@ -75,7 +75,7 @@ fn rules_of(method: &Method, path: &[&str]) -> (RequiredAccess, Limit) {
         }
         ("PUT", ["operator-policies" | "parameters" | "global-parameters" | "cluster-name", ..])
         | (_, ["users" | "vhosts" | "permissions" | "topic-permissions" | "vhost-limits" | "user-limits", ..])
-        | (_, ["holdfast", "authenticate"] | ["queues", _, _, "actions"]) => {
+        | (_, ["holdfast", "authenticate"] | ["holdfast", "users", _, "password"] | ["queues", _, _, "actions"]) => {
             (RequiredAccess::Administrator, Limit::Small)
         }
         _ => (RequiredAccess::LogIn, Limit::Small),

@@ -1,6 +1,7 @@
 //! Management API routes for users and virtual hosts, with their permissions and limits.
 
 pub(crate) mod authentication_routes;
+pub(crate) mod change_password;
 pub(crate) mod deletion_protection;
 pub(crate) mod inline_permissions;
 pub(crate) mod kafka_acls;

@@ -123,6 +123,8 @@ async fn rabbitmqctl_prints_what_ansible_modules_expect() {
         (&["list_user_limits", "--user", "u"], "{}\n"),
         (&["change_password", "u", "secret"], ""),
         (&["authenticate_user", "u", "secret"], ""),
+        (&["change_password", "u", "newer", "--close-connections"], ""),
+        (&["authenticate_user", "u", "newer"], ""),
         (&["clear_password", "u"], ""),
         (&["clear_permissions", "u"], ""),
         (&["clear_topic_permissions", "u"], ""),

@@ -380,6 +380,9 @@ pub enum MetaCommand {
     Topics { command: TopicCommand, silent: Vec<MemberId> },
     /// Changes Kafka's ACLs or credentials. Used from [`MachineVersion::KAFKA_ACLS`] on.
     KafkaAccess { command: super::KafkaAccessCommand },
+    /// As `PutUser`, and each member closes the connections that have logged in as this user before. Used from
+    /// [`MachineVersion::DISCONNECTED_USERS`] on.
+    PutUserAndDisconnect { user: NewUser },
 }
 
 // Tag 43 belonged to a command that was removed before the first release. Never reuse it.
@@ -448,6 +451,7 @@ codec_enum!(MetaCommand, "metadata command" {
     131 => DeleteSuperStream { vhost, exchanges, partitions },
     135 => Topics { command, silent },
     140 => KafkaAccess { command },
+    145 => PutUserAndDisconnect { user },
 });
 
 /// A member that the operator wants in the cluster.

@@ -268,6 +268,10 @@ impl MetaMachine {
                 self.delete_vhost(&name, changes)
             }
             MetaCommand::PutUser { user } => self.put_user(user, changes),
+            MetaCommand::PutUserAndDisconnect { user } => {
+                self.creation_eras.end_logins_of(&user.name, self.version);
+                self.put_user(user, changes)
+            }
             MetaCommand::DeleteUser { name } => self.delete_user(&name, changes),
             MetaCommand::SetPermissions { vhost, user, configure, write, read } => {
                 self.set_permissions(&vhost, &user, [&configure, &write, &read], changes)

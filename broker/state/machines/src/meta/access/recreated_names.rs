@@ -9,7 +9,8 @@ use crate::meta::machine::MetaMachine;
 use crate::version::MachineVersion;
 use std::collections::BTreeMap;
 
-/// A point in the history of users and virtual hosts. Each deletion of one begins the next era.
+/// A point in the history of users and virtual hosts. Each deletion of one begins the next era, and so does each
+/// change of a password that closes connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AccessEra {
     deletions: u64,
@@ -48,6 +49,12 @@ impl CreationEras {
     pub(in crate::meta) fn user_deleted(&mut self, name: &str, version: MachineVersion) {
         self.users.remove(name);
         self.begin_era(version);
+    }
+
+    /// To its earlier logins, the user then looks as if it was deleted and created again.
+    pub(in crate::meta) fn end_logins_of(&mut self, name: &str, version: MachineVersion) {
+        self.begin_era(version);
+        self.user_created(name);
     }
 
     pub(in crate::meta) fn vhost_deleted(&mut self, name: &str, version: MachineVersion) {
