@@ -102,6 +102,11 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  newProducersPerSecond:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
                   publishBytesPerSecond:
                     maxLength: 20
                     minLength: 1
@@ -113,6 +118,12 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  readBytesPerSecond:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                 type: object
               secretTemplate:
                 nullable: true
@@ -384,6 +395,14 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  newProducersPerSecond:
+                    description: >-
+                      Each Kafka client of the user is throttled to this many new idempotent
+                      producers a second.
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
                   publishBytesPerSecond:
                     description: "Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`."
                     maxLength: 20
@@ -399,6 +418,13 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  readBytesPerSecond:
+                    description: "Consumers are throttled to this many bytes a second, on all members together: a quantity such as `20Mi`."
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                 type: object
               secretTemplate:
                 description: Labels and annotations for the connection Secret.

@@ -113,6 +113,12 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  readBytesPerSecond:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                   storedBytes:
                     maxLength: 20
                     minLength: 1
@@ -383,6 +389,13 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  readBytesPerSecond:
+                    description: "Consumers are throttled to this many bytes a second, on all members together: a quantity such as `20Mi`."
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                   storedBytes:
                     description: |-
                       Maximum size of all its messages, without replicas: a quantity such as `10Gi`. At this size, new publishes are

@@ -121,6 +121,12 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  readBytesPerSecond:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                   storedBytes:
                     maxLength: 20
                     minLength: 1
@@ -391,6 +397,13 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  readBytesPerSecond:
+                    description: "Consumers are throttled to this many bytes a second, on all members together: a quantity such as `20Mi`."
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                   storedBytes:
                     description: |-
                       Maximum size of all its messages, without replicas: a quantity such as `10Gi`. At this size, new publishes are
@@ -702,6 +715,11 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  newProducersPerSecond:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
                   publishBytesPerSecond:
                     maxLength: 20
                     minLength: 1
@@ -713,6 +731,12 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  readBytesPerSecond:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                 type: object
               secretTemplate:
                 nullable: true
@@ -984,6 +1008,14 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  newProducersPerSecond:
+                    description: >-
+                      Each Kafka client of the user is throttled to this many new idempotent
+                      producers a second.
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
                   publishBytesPerSecond:
                     description: "Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`."
                     maxLength: 20
@@ -999,6 +1031,13 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  readBytesPerSecond:
+                    description: "Consumers are throttled to this many bytes a second, on all members together: a quantity such as `20Mi`."
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                 type: object
               secretTemplate:
                 description: Labels and annotations for the connection Secret.

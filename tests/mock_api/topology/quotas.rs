@@ -42,7 +42,9 @@ async fn read_quotas_stall_their_objects_until_the_brokers_have_them() {
     site.apply("User shop/u", json!({ "limits": limits }));
     site.apply("Vhost blue/b", json!({ "name": "b" }));
     let objects = ["Vhost shop/v", "User shop/u", "Vhost blue/b"];
+    site.apply("User shop/p", json!({ "limits": { "newProducersPerSecond": 1 } }));
     site.follow().await;
+    site.expect("User shop/p", "Stalled BrokerTooOld", "newProducersPerSecond");
     objects.iter().for_each(|object| site.expect(object, "Stalled BrokerTooOld", "readBytesPerSecond"));
 
     site.set_machine_version(14);
@@ -51,6 +53,7 @@ async fn read_quotas_stall_their_objects_until_the_brokers_have_them() {
     assert_eq!(site.broker_object("vhost-limits/v")["value"], expected);
     assert_eq!(site.broker_object("vhost-limits/b")["value"], expected);
     assert_eq!(site.broker_object("users/shop.u")["limits"], expected);
+    assert_eq!(site.broker_object("users/shop.p")["limits"], json!({ "max-new-producers-per-second": 1 }));
     site.assert_rests().await;
 }
 

@@ -138,6 +138,7 @@ pub(crate) fn check_quotas(limits: &Limits, version: MachineVersion) -> Result<(
     let what = match limits {
         _ if version >= MachineVersion::CLIENT_QUOTAS => return Ok(()),
         Limits { quotas: Quotas { read_bytes_per_second: Some(_), .. }, .. } => Quotas::READ_RATE,
+        Limits { new_producers_per_second: Some(_), .. } => Limits::PRODUCER_RATE,
         Limits { quotas, .. } if !quotas.is_empty() && version < MachineVersion::QUOTAS => "quotas",
         _ => return Ok(()),
     };

@@ -20,10 +20,12 @@ use crate::peer_protocol::kafka::{KafkaMessage, KafkaStateKind, Share, UsageRepo
 const REPEAT_EVERY: Duration = Duration::from_secs(5);
 const KEPT_FOR: Duration = Duration::from_secs(15);
 
-/// One that already writes may exceed the limit by an eighth, to reach further partitions.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ProducerStatus {
+    /// A new one of a client that leaks producers. It must leave a quarter of the limit to the other clients.
+    Leaked,
     New,
+    /// One that already writes may exceed the limit by an eighth, to reach further partitions.
     Established,
 }
 
@@ -100,8 +102,20 @@ impl Usage {
     }
 
     pub(super) fn admits_producer(&self, owner: Owner<'_>, status: ProducerStatus) -> bool {
-        let raised = |limit: u64| if status == ProducerStatus::New { limit } else { limit + limit / 8 };
-        self.members.values().all(|member| member.producers.admits(owner, raised(member.report.producer_limit)))
+        self.is_within(owner, |limit| match status {
+            ProducerStatus::Leaked => limit - limit / 4,
+            ProducerStatus::New => limit,
+            ProducerStatus::Established => limit + limit / 8,
+        })
+    }
+
+    /// Whether producers take half of their memory on some member, and this user's take much of that.
+    pub(super) fn is_filling(&self, owner: Owner<'_>) -> bool {
+        !self.is_within(owner, |limit| limit / 2)
+    }
+
+    fn is_within(&self, owner: Owner<'_>, part_of: impl Fn(u64) -> u64) -> bool {
+        self.members.values().all(|member| member.producers.admits(owner, part_of(member.report.producer_limit)))
     }
 
     pub(super) fn add_producer(&mut self, owner: Owner<'_>, me: MemberId) {

@@ -11,7 +11,6 @@ use holdfast_kafka::audit;
 use holdfast_kafka::codec::MAX_ELEMENTS;
 use holdfast_kafka::frames::{Frames, MAX_BYTES, MAX_BYTES_BEFORE_LOGIN};
 use holdfast_kafka::groups::groups_of;
-use holdfast_kafka::messages::InitProducerIdResponse;
 use holdfast_kafka::records::CheckedProduce;
 use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_machines::codec::Pieces;
@@ -36,6 +35,7 @@ use super::limit_warnings::Warning;
 use super::list_offsets::PendingListOffsets;
 use super::login::Login;
 use super::memory_and_work_budgets::Charge;
+use super::new_producers::PendingProducerId;
 use super::partition_writes::Writes;
 use super::produce_throttling;
 use super::request_arrival_time::{ArrivalTime, ReadGap};
@@ -43,7 +43,6 @@ use super::request_context::{KafkaShared, RequestContext, User};
 use super::topic_requests::PendingTopicRequest;
 use super::transaction_verification::PendingVerification;
 use crate::clients::Clients;
-use crate::clients::connections::client_activity::count_producer;
 use crate::clients::connections::non_amqp_connections::{RawConnectionEvent, enter_turn, leave_turn};
 use crate::cluster::disk_owner::Disks;
 use crate::io::kafka_background_jobs::{ClientJob, Job, KafkaJob, Work};
@@ -85,6 +84,7 @@ enum State {
     Forwarded(Box<ForwardedRequest>),
     Introducing(Box<TxnCoordinatorLookup>),
     Describing(PendingDescribeProducers),
+    NewProducer(PendingProducerId),
     /// The response to ListTransactions, whose ids another thread matches.
     Selecting(Box<Response>),
     Ready(Box<Response>),
@@ -173,11 +173,6 @@ fn count_response(bytes: usize, context: &mut RequestContext<'_>) -> Result<(), 
     }
     context.warn(&Warning::UnreadResponses);
     Err(CloseReason::UnreadResponses)
-}
-
-/// Ids are random, so that nothing has to be stored. A producer that asks for a new epoch gets a new id, as in Kafka.
-fn producer_id(random: u64) -> InitProducerIdResponse {
-    InitProducerIdResponse { producer: (random >> 1) as i64, ..Default::default() }
 }
 
 impl Connection {
@@ -506,8 +501,7 @@ impl Connection {
         }
         match request {
             Request::InitProducerId(_) if groups_of(&request).is_none() => {
-                count_producer(context.conn, &header.client, &mut context.clients.connections);
-                State::Ready(Response::InitProducerId(producer_id(context.cx.rng.next_u64())).into())
+                State::NewProducer(PendingProducerId::begin(context))
             }
             Request::Produce(request) => {
                 match request.begin_check(header.version, |topic, index| limits_of(topic, index, context)) {
@@ -577,6 +571,8 @@ impl Connection {
             State::Introducing(_) if self.gone_at.is_some() => return Ok(self.slots.pop_front().is_some()),
             State::Introducing(introduction) => introduction.poll(context),
             State::Describing(describing) => describing.poll(context),
+            State::NewProducer(_) if self.gone_at.is_some() => return Ok(self.slots.pop_front().is_some()),
+            State::NewProducer(pending) => pending.poll(&header.client, context),
             State::Forwarded(forwarded) if self.gone_at.is_some() && forwarded.is_void_after_close() => {
                 return Ok(self.slots.pop_front().is_some());
             }

@@ -14,6 +14,7 @@ use holdfast_machines::queue::{BatchHeader, BatchSender, QueueReply};
 
 use super::close_reason::CloseReason;
 use super::cluster_memory_per_user::ProducerStatus;
+use super::new_producers::{client_name, status_of_new};
 use super::partition_writes::{Write, produce};
 use super::producer_expiry::{are_owned, is_known};
 use super::request_context::RequestContext;
@@ -107,7 +108,10 @@ impl RefusedBatches {
         }
         let stream = partition.for_operation(Operation::Publish);
         let (holder, producer) = (context.user.holder.clone(), source.producer);
-        let status = if self.established == Some(producer) { ProducerStatus::Established } else { ProducerStatus::New };
+        let status = match self.established == Some(producer) {
+            true => ProducerStatus::Established,
+            false => status_of_new(context),
+        };
         let must_be_known =
             self.last_doubtful.contains_key(source) || !context.shared.usage.admits_producer(holder.owner(), status);
         let sender = BatchSender { user: holder.user.to_string(), must_be_known };
@@ -121,6 +125,11 @@ impl RefusedBatches {
         self.established = Some(producer);
         if !is_known(producer, stream, context.cluster).unwrap_or(status == ProducerStatus::Established) {
             context.shared.usage.add_producer(holder.owner(), context.cluster.me());
+            if status != ProducerStatus::Established
+                && let Some(name) = client_name(context)
+            {
+                context.shared.leaks.count(&name);
+            }
         }
         Ok(write)
     }

@@ -37,6 +37,16 @@ pub(super) enum Warning {
     )]
     Producers,
     #[error(
+        "the new idempotent producers of a client that keeps creating them are delayed or rejected, since the memory for \
+         producer ids runs short: reuse producers; the finding producer-leak names the client"
+    )]
+    LeakedProducers,
+    #[error(
+        "new idempotent producers are delayed by the user's limit max-new-producers-per-second: reuse producers, or \
+         raise the limit"
+    )]
+    ProducerRate,
+    #[error(
         "new consumer groups or offsets are rejected, and so are transactional ids, since the memory for them is full: \
          reuse ids, delete unused groups, or free kafka-groups on the console's page Memory"
     )]

@@ -25,6 +25,7 @@
 //! | `peer_query_handler`, `coordinator` | a leader's answers; the coordinators that run here |
 //! | `consumer_lag` | the offsets of groups, at the leaders of their partitions |
 //! | `idempotent_ordering`, `producer_expiry` | the order of idempotent producers' batches; when idle producers are forgotten |
+//! | `new_producers`, `leaking_clients` | the ids of idempotent producers; the clients that must wait for them |
 //! | `memory_and_work_budgets`, `close_on_memory_pressure` | what connections hold, and whose turn it is; which of them are closed at a limit |
 //! | `coordinator_inbox` | the requests that wait for a coordinator |
 //! | `cluster_memory_per_user`, `memory_usage_per_user`, `limit_warnings` | what producers and groups take on all members; for administrators; for the log |
@@ -50,11 +51,13 @@ mod hanging_transactions;
 mod http_auth_preflight;
 mod idempotent_ordering;
 mod in_flight_commands;
+mod leaking_clients;
 mod limit_warnings;
 mod list_offsets;
 mod login;
 mod memory_and_work_budgets;
 mod memory_usage_per_user;
+mod new_producers;
 mod partition_writes;
 mod peer_query_handler;
 mod pending_queries;
@@ -316,6 +319,7 @@ impl Kafka {
         self.close_slow_readers(clients, cluster, cx);
         self.shared.budgets.tick();
         self.shared.responded.tick();
+        self.shared.leaks.tick(cx.now);
         self.count(clients, cluster, cx);
     }
 }

@@ -13,6 +13,7 @@ use super::close_reason::CloseReason;
 use super::cluster_memory_per_user::Usage;
 use super::coordinator_inbox::ResponseThrottle;
 use super::in_flight_commands::InFlightCommands;
+use super::leaking_clients::LeakingClients;
 use super::limit_warnings::{Warning, Warnings};
 use super::memory_and_work_budgets::UserBudgets;
 use super::pending_queries::{Addressee, PendingQueries};
@@ -40,6 +41,7 @@ pub(super) struct KafkaShared {
     pub responded: ResponseThrottle,
     pub usage: Usage,
     pub producers: IdleProducers,
+    pub leaks: LeakingClients,
     pub warnings: Warnings,
 }
 

@@ -8,9 +8,9 @@ use holdfast_kafka::Code;
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
-use holdfast_kafka::supported_apis::{Request, Response};
+use holdfast_kafka::supported_apis::{Header, Request, Response};
 use holdfast_machines::ids::RaftGroupId;
-use holdfast_machines::meta::NewUser;
+use holdfast_machines::meta::{Limits, NewUser};
 use holdfast_machines::time::Duration;
 
 use crate::test_cluster::Cluster;
@@ -115,12 +115,14 @@ fn use_memory(cluster: &mut Cluster, used_bytes: u64) {
 #[test]
 fn only_the_new_producers_of_who_has_filled_the_limit_are_refused() {
     let cluster = &mut tenants(3, Budgets { producer_bytes: 10_000, ..Budgets::default() });
-    let (old, filler) = (client(cluster, "a", "ann"), client(cluster, "a", "ann"));
+    let old = client(cluster, "a", "ann");
     assert_eq!(produce(cluster, &old, small(0, 0)), Ok(0));
-    for round in 0..3 {
-        filler.call(cluster, &producing((1..1_000).map(|id| small(round * 1_000 + id, 0)).collect()));
-        cluster.run(Duration::from_secs(2));
+    for host in 1..50 {
+        let filler = KafkaClient::connect_from(cluster, 0, "a", "ann", &format!("10.0.0.{host}:1"));
+        filler.call(cluster, &producing((0..10).map(|id| small(host * 10 + id, 0)).collect()));
+        cluster.run(Duration::from_millis(200));
     }
+    cluster.run(Duration::from_secs(2));
     assert!((9_000..11_000).contains(&held(cluster, "kafka-producers", "ann")));
     assert_warned(cluster, "ann", "new idempotent producers");
     let moved = KafkaClient::connect_as(cluster, 2, "a", "ann");
@@ -132,6 +134,55 @@ fn only_the_new_producers_of_who_has_filled_the_limit_are_refused() {
         let other = client(cluster, vhost, user);
         assert!(produce(cluster, &other, small(9_000, 0)).is_ok());
     }
+}
+
+/// A new connection of `ann` with a new producer: the result of its first record, and how long it waited for its id.
+fn produce_once(cluster: &mut Cluster, host: &str, client_id: &str) -> (Result<i64, Code>, Duration) {
+    let client = KafkaClient::connect_from(cluster, 0, "a", "ann", &format!("{host}:{}", cluster.now.0 % 60_000));
+    let (request, began) = (Request::InitProducerId(InitProducerIdRequest::default()), cluster.now);
+    let header = Header { client: client_id.into(), ..request.header(1) };
+    client.send_bytes(cluster, request.encode(&header));
+    let Some(Response::InitProducerId(id)) = client.response_to(cluster, &header) else { panic!("no response") };
+    let waited = cluster.now.since(began);
+    (if id.code == Code::NONE { produce(cluster, &client, small(id.producer, 0)) } else { Err(id.code) }, waited)
+}
+
+#[test]
+fn a_client_that_leaks_producers_is_slowed_and_then_refused_while_the_others_of_its_user_work() {
+    const SLOW: Duration = Duration::from_millis(500);
+    let numbered: fn(usize) -> String = |number| format!("producer-{number}");
+    let random: fn(usize) -> String = |number| number.to_string().bytes().map(|it| char::from(it + 49)).collect();
+    for (id_of, healthy_host) in [(numbered, "10.0.0.1"), (random, "10.0.0.2")] {
+        let cluster = &mut tenants(3, Budgets { producer_bytes: 4_000, ..Budgets::default() });
+        let results: Vec<_> = (0..150).map(|number| produce_once(cluster, "10.0.0.1", &id_of(number))).collect();
+        let slowed = results.iter().position(|(_, waited)| *waited >= SLOW).expect("it is slowed");
+        let refused = results.iter().position(|(result, _)| *result == RETRY).expect("it is refused");
+        assert!(50 < slowed && slowed < refused, "{slowed} {refused}");
+        assert!(held(cluster, "kafka-producers", "ann") < 3_200);
+        assert_warned(cluster, "ann", "keeps creating them");
+        assert!(crate::findings::find(cluster, "producer-leak").is_some());
+        for _ in 0..5 {
+            let (result, waited) = produce_once(cluster, healthy_host, "billing");
+            assert!(result.is_ok() && waited < SLOW, "{result:?} after {waited:?}");
+        }
+    }
+}
+
+#[test]
+fn a_limit_of_new_producers_holds_for_each_client_of_the_user() {
+    let cluster = &mut tenants(1, Budgets::default());
+    let set_limit = |cluster: &mut Cluster, per_second| {
+        let limits = Limits { new_producers_per_second: Some(per_second), ..Limits::default() };
+        manage(cluster, ManagementAction::SetUserLimits { user: "ann".into(), limits });
+    };
+    set_limit(cluster, 2);
+    let began = cluster.now;
+    assert!((0..30).all(|_| produce_once(cluster, "10.0.0.1", "leaky").0.is_ok()));
+    assert!((9..=11).contains(&cluster.now.since(began).as_secs()));
+    assert_warned(cluster, "ann", "max-new-producers-per-second");
+    assert!(produce_once(cluster, "10.0.0.1", "billing").1 < Duration::from_millis(100));
+    set_limit(cluster, 0);
+    assert_eq!(produce_once(cluster, "10.0.0.1", "billing").0, Err(Code::COORDINATOR_LOAD_IN_PROGRESS));
 }
 
 #[test]

@@ -122,6 +122,7 @@ pub enum UserTag {
 }
 
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
 pub struct UserLimits {
     /// Maximum connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -131,6 +132,10 @@ pub struct UserLimits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = i32::MAX))]
     pub channels: Option<i32>,
+    /// Each Kafka client of the user is throttled to this many new idempotent producers a second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = i32::MAX))]
+    pub new_producers_per_second: Option<i32>,
     #[serde(flatten)]
     pub rates: Rates,
 }

@@ -48,8 +48,11 @@ pub fn of_vhost(own: Option<&VhostLimits>, of_team: Option<&VhostLimits>) -> Val
 
 pub(super) fn of_user(limits: Option<&UserLimits>) -> Value {
     as_listed(limits.into_iter().flat_map(|limits| {
-        let named =
-            [("max-connections", limits.connections.map(i64::from)), ("max-channels", limits.channels.map(i64::from))];
+        let named = [
+            ("max-connections", limits.connections.map(i64::from)),
+            ("max-channels", limits.channels.map(i64::from)),
+            ("max-new-producers-per-second", limits.new_producers_per_second.map(i64::from)),
+        ];
         named.into_iter().chain(named_rates(&limits.rates))
     }))
 }

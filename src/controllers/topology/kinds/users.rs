@@ -39,6 +39,11 @@ impl BrokerObject for UserSpec {
         (self.service_account_name.is_some() && machine_version < WITH_TOKENS)
             .then_some("serviceAccountName")
             .or_else(|| limits_conversion::unsupported_rate(&self.limits.as_ref()?.rates, machine_version))
+            .or_else(|| {
+                let too_new =
+                    self.limits.as_ref().filter(|_| machine_version < limits_conversion::WITH_CLIENT_QUOTAS)?;
+                too_new.new_producers_per_second.map(|_| "limits.newProducersPerSecond")
+            })
     }
 
     fn listings(&self) -> &'static [Listing] {

@@ -33,6 +33,8 @@ pub(crate) struct Activity {
     pub(crate) connections: i64,
     pub(crate) channels: i64,
     pub(crate) producers: u64,
+    /// Whether its new producers were held back for want of memory.
+    pub(crate) is_throttled_leak: bool,
     pub(crate) queues: Vec<QueueId>,
     /// Of its last producer.
     pub(crate) client_id: Option<String>,
@@ -53,6 +55,14 @@ pub(crate) fn count_producer(conn: ConnId, client_id: &str, connections: &mut Co
     if let Some(activity) = connections.sums.activity.of(&raw.endpoint) {
         activity.producers += 1;
         activity.client_id = Some(holdfast_amqp_codec::ShortStr::truncated(client_id).to_string());
+    }
+}
+
+pub(crate) fn count_throttled_leak(conn: ConnId, connections: &mut Connections) {
+    let Some(raw) = connections.raw.get(conn) else { return };
+    if let Some(activity) = connections.sums.activity.of(&raw.endpoint) {
+        activity.is_throttled_leak = true;
+        activity.client_id = Some(raw.stats.client_id.clone());
     }
 }
 

@@ -13,6 +13,10 @@ impl KafkaClient {
     }
 
     pub fn connect_as(cluster: &mut Cluster, at: usize, vhost: &str, user: &str) -> KafkaClient {
+        Self::connect_from(cluster, at, vhost, user, "kafka")
+    }
+
+    pub fn connect_from(cluster: &mut Cluster, at: usize, vhost: &str, user: &str, peer: &str) -> KafkaClient {
         cluster.next_conn += 1;
         let (conn, anonymous_user) = (ConnId(cluster.next_conn), Some(user.into()));
         let listener = Listener {
@@ -29,7 +33,7 @@ impl KafkaClient {
         }
         .into();
         let address = Address { host: "test".into(), port: 9092 };
-        let client = ListenerClient { peer: "kafka".into(), tls_subject: None, plain_port: true, listener, address };
+        let client = ListenerClient { peer: peer.into(), tls_subject: None, plain_port: true, listener, address };
         cluster.input(at, Input::ListenerConnected { conn, client: client.into() });
         KafkaClient(at, conn)
     }

@@ -19,7 +19,12 @@ const RATES = {
 /** @type {Limited} */
 export const OF_USERS = {
   where: "user-limits",
-  limits: { "max-connections": "connections", "max-channels": "channels", ...RATES },
+  limits: {
+    "max-connections": "connections",
+    "max-channels": "channels",
+    ...RATES,
+    "max-new-producers-per-second": "new Kafka producers a second",
+  },
 };
 /** @type {Limited} */
 export const OF_VHOSTS = {

@@ -160,6 +160,7 @@ pub(crate) fn limits_json(limits: &Limits) -> Json {
         (CONNECTIONS, limits.connections),
         (QUEUES, limits.queues),
         (CHANNELS, limits.channels),
+        (Limits::PRODUCER_RATE, limits.new_producers_per_second),
         (Quotas::STORED_BYTES, limits.quotas.stored_bytes),
         (Quotas::BYTE_RATE, limits.quotas.bytes_per_second),
         (Quotas::MESSAGE_RATE, limits.quotas.messages_per_second),
@@ -177,6 +178,7 @@ fn set_limit(limits: &mut Limits, known: &[&str], name: &str, value: &Json) -> R
         }
         CONNECTIONS => &mut limits.connections,
         QUEUES => &mut limits.queues,
+        Limits::PRODUCER_RATE => &mut limits.new_producers_per_second,
         Quotas::STORED_BYTES => &mut limits.quotas.stored_bytes,
         Quotas::BYTE_RATE => &mut limits.quotas.bytes_per_second,
         Quotas::MESSAGE_RATE => &mut limits.quotas.messages_per_second,
@@ -189,7 +191,8 @@ fn set_limit(limits: &mut Limits, known: &[&str], name: &str, value: &Json) -> R
 
 const OF_VHOSTS: [&str; 6] =
     [CONNECTIONS, QUEUES, Quotas::STORED_BYTES, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE, Quotas::READ_RATE];
-const OF_USERS: [&str; 5] = [CONNECTIONS, CHANNELS, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE, Quotas::READ_RATE];
+const OF_USERS: [&str; 6] =
+    [CONNECTIONS, CHANNELS, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE, Quotas::READ_RATE, Limits::PRODUCER_RATE];
 
 /// Reads all limits of a virtual host from definitions.
 pub(crate) fn vhost_limits_from(fields: &Map<String, Json>) -> Result<Limits, Refusal> {

@@ -28,7 +28,14 @@ pub struct Limits {
     pub queues: Option<u64>,
     /// Maximum number of channels of a user, over all members.
     pub channels: Option<u64>,
+    /// How fast each Kafka client of a user may create idempotent producers. From [`MachineVersion::CLIENT_QUOTAS`] on.
+    pub new_producers_per_second: Option<u64>,
     pub quotas: Quotas,
+}
+
+impl Limits {
+    /// Its name in the management API and in logs.
+    pub const PRODUCER_RATE: &str = "max-new-producers-per-second";
 }
 
 /// Details of a virtual host that its administrators can set.
@@ -95,6 +102,7 @@ codec_struct! {
 const HAS_CONNECTIONS: u8 = 1;
 const HAS_QUOTAS: u8 = 2;
 const HAS_READ_RATE: u8 = 4;
+const HAS_PRODUCER_RATE: u8 = 8;
 
 impl Codec for Limits {
     fn encode(&self, out: &mut Writer) {
@@ -104,18 +112,19 @@ impl Codec for Limits {
             self.connections.map(|_| HAS_CONNECTIONS),
             quotas.map(|_| HAS_QUOTAS),
             read_bytes_per_second.map(|_| HAS_READ_RATE),
+            self.new_producers_per_second.map(|_| HAS_PRODUCER_RATE),
         ];
         out.u8(flags.into_iter().flatten().sum());
         self.connections.iter().for_each(|connections| connections.encode(out));
         self.queues.encode(out);
         self.channels.encode(out);
         quotas.iter().flatten().for_each(|quota| quota.encode(out));
-        read_bytes_per_second.iter().for_each(|rate| rate.encode(out));
+        read_bytes_per_second.iter().chain(&self.new_producers_per_second).for_each(|rate| rate.encode(out));
     }
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let flags = input.u8()?;
-        if flags & !(HAS_CONNECTIONS | HAS_QUOTAS | HAS_READ_RATE) != 0 {
+        if flags & !(HAS_CONNECTIONS | HAS_QUOTAS | HAS_READ_RATE | HAS_PRODUCER_RATE) != 0 {
             return Err(DecodeError::Invalid("limits have an unknown flag"));
         }
         let number = |flag: u8, input: &mut Reader| (flags & flag != 0).then(|| u64::decode(input)).transpose();
@@ -130,6 +139,7 @@ impl Codec for Limits {
                 messages_per_second: quota(input)?,
                 read_bytes_per_second: number(HAS_READ_RATE, input)?,
             },
+            new_producers_per_second: number(HAS_PRODUCER_RATE, input)?,
         })
     }
 }
