@@ -4,10 +4,13 @@ import contextlib
 import itertools
 import os
 import signal
+import statistics
+import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 from threading import Event
+from typing import Any
 
 import paho.mqtt.client as mqtt
 import pika
@@ -16,7 +19,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness import brokers
-from harness.brokers import PATIENCE, Holdfast
+from harness.brokers import PATIENCE, Holdfast, until
 from replay import Watch, prometheus, running
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("prometheus")]
@@ -174,6 +177,15 @@ class TestAllAtOnce:
         watch.wait("the end", lambda: ("unroutable", "orders") not in watch.findings)
         assert watch.broker.ready("/", "unroutable.orders")
 
+    def test_the_next_step_ends_the_leak_of_producers(self, watch: Watch) -> None:
+        """It comes late, because the leak's connections are part of the churn."""
+        watch.paste(watch.named("producer-leak", CLIENT, alerts=True)["next_step"])
+        watch.wait("the end", lambda: ("producer-leak", CLIENT) not in watch.findings)
+        errors: list[object] = []
+        healthy = Producer(Applications(watch.broker).kafka | {"enable.idempotence": True, "client.id": "billing"})
+        healthy.produce("audit", b"m", on_delivery=lambda error, _: errors.append(error))
+        assert healthy.flush(PATIENCE) == 0 and errors == [None]
+
     def test_9_healthy_habits_have_not_alerted_and_each_next_step_runs(self, watch: Watch) -> None:
         watch.named("stuck-consumer", "jobs", alerts=False)
         assert {name for _, name in watch.alerted_s} == {POISONED, "loop", "analytics", CLIENT}
@@ -188,6 +200,36 @@ class TestAllAtOnce:
                 watch.paste(finding["next_step"])
 
 
+class Publisher:
+    """Publishes 2,000 records a second, and notes the latency of each confirm."""
+
+    def __init__(self, apps: Applications) -> None:
+        apps.create_topic("orders")
+        self.producer = Producer(apps.kafka | {"linger.ms": 0})
+        self.latencies: list[float] = []
+        self.errors: list[object] = []
+
+    def confirmed(self, error: object, record: Any) -> None:
+        self.latencies.append(record.latency())
+        self.errors.extend([error] if error else [])
+
+    def run(self, stop: Event) -> None:
+        due = time.monotonic()
+        while not stop.is_set():
+            for _ in range(20):
+                self.producer.produce("orders", bytes(100), on_delivery=self.confirmed)
+            due = max(due + 0.01, time.monotonic() - 0.1)
+            while self.producer.poll(max(0, due - time.monotonic())) and time.monotonic() < due:
+                pass
+        assert self.producer.flush(PATIENCE) == 0 and not self.errors
+
+    def p99_ms(self) -> float:
+        """Of the next ten seconds' confirms."""
+        first = len(self.latencies)
+        until("20,000 confirms", lambda: len(self.latencies) >= first + 20_000)
+        return 1000 * statistics.quantiles(self.latencies[first:], n=100)[-1]
+
+
 def test_readers_loop_over_a_topic(tmp_path: Path) -> None:
     def read_again_and_again(stop: Event) -> None:
         with contextlib.closing(Consumer(apps.kafka | {"group.id": "none", "client.id": "looper", "enable.auto.commit": False})) as consumer:
@@ -195,15 +237,33 @@ def test_readers_loop_over_a_topic(tmp_path: Path) -> None:
                 consumer.assign([TopicPartition("large", 0, 0)])
                 consumer.consume(2000, 1)
 
+    def read_per_second() -> int:
+        return int(watch.broker.api("GET", "holdfast", "quotas")[0]["used"])
+
     with watched(tmp_path) as watch:
         apps = Applications(watch.broker)
         apps.create_topic("large")
-        producer = Producer(apps.kafka)
-        for _ in range(2000):
-            producer.produce("large", os.urandom(10_000))
+        producer, publisher, readers = Producer(apps.kafka), Publisher(apps), [read_again_and_again] * 20
+        for _ in range(20_000):
+            producer.produce("large", os.urandom(1000))
         assert producer.flush(PATIENCE) == 0
-        with running(*[read_again_and_again] * 3):
-            assert watch.named("heavy-reader", CLIENT, alerts=False)["client"]["name"] == "looper"
+        with running(publisher.run):
+            with running(*readers):
+                finding = watch.named("heavy-reader", CLIENT, alerts=False)
+                assert finding["client"]["name"] == "looper"
+                print(f"p99 of confirms without a quota: {publisher.p99_ms():.1f} ms")
+                watch.paste(finding["next_step"])
+                watch.wait("the end", lambda: ("heavy-reader", CLIENT) not in watch.findings)
+            # Other work on this machine can spoil a comparison, so it has several attempts.
+            for _ in range(5):
+                usual = publisher.p99_ms()
+                with running(*readers):
+                    until("throttled readers", lambda: 1 << 20 < read_per_second() < 3 << 20)
+                    throttled = publisher.p99_ms()
+                print(f"p99 of confirms under the quota: {throttled:.1f} ms, {throttled / usual:.2f} times the usual {usual:.1f} ms")
+                if throttled <= 2 * usual:
+                    return
+            pytest.fail("the readers still delay confirms")
 
 
 def test_members_are_lost(tmp_path: Path) -> None:

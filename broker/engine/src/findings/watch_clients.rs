@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::MetaMachine;
 use holdfast_machines::time::{Duration, Instant};
+use holdfast_machines::{Machine, MachineVersion};
 
 use super::collector::Collector;
-use super::rules::clients::{ClientStats, ExchangeStats, HEAVY_FACTOR, Reading};
+use super::rules::clients::{ClientStats, ExchangeStats, HEAVY_FACTOR, Reading, UserLimits};
 use super::rules::{Stats, judge};
 use super::trend::{Filling, History, LOOK_EVERY};
 use crate::clients::Clients;
@@ -24,11 +25,14 @@ const MAX_QUEUES_OF_CLIENT: usize = 10_000;
 /// A client that opens and creates nothing for this long is forgotten.
 const KEPT_FOR: Duration = Duration::from_secs(120);
 const SHOWN_BINDINGS: usize = 5;
+/// A throttled client retries within this time.
+const THROTTLED_FOR: Duration = Duration::from_secs(30);
 
 struct Watched {
     /// Since it was first seen.
     total: Activity,
     active_at: Instant,
+    throttled_at: Option<Instant>,
     connects: History,
     producers: History,
     connections: History,
@@ -44,10 +48,27 @@ pub(super) struct ClientWatch {
     delivered_per_s: f64,
 }
 
+fn limits_of(user: &str, meta: &MetaMachine) -> UserLimits {
+    match meta.user(user).filter(|_| meta.version() >= MachineVersion::CLIENT_QUOTAS) {
+        None => UserLimits::Unavailable,
+        Some(_) if meta.is_managed_user(user) => UserLimits::Managed,
+        Some(_) => UserLimits::Settable(meta.user_limits(user)),
+    }
+}
+
 impl Watched {
     fn new(now: Instant) -> Self {
         let [connects, producers, connections, channels, queues] = [History::new(0); 5];
-        Self { total: Activity::default(), active_at: now, connects, producers, connections, channels, queues }
+        Self {
+            total: Activity::default(),
+            active_at: now,
+            throttled_at: None,
+            connects,
+            producers,
+            connections,
+            channels,
+            queues,
+        }
     }
 
     fn add(&mut self, more: Activity, now: Instant) {
@@ -59,6 +80,7 @@ impl Watched {
         total.queues.extend(more.queues.into_iter().take(MAX_QUEUES_OF_CLIENT - total.queues.len()));
         total.client_id = more.client_id.or(total.client_id.take());
         self.active_at = now;
+        self.throttled_at = more.is_throttled_leak.then_some(now).or(self.throttled_at);
     }
 
     fn sample(&mut self, exists: impl Fn(&QueueId) -> bool) {
@@ -92,6 +114,8 @@ impl Watched {
             client_id: self.total.client_id.as_deref(),
             connects: self.connects.trend(),
             producers: self.producers.trend(),
+            is_throttled_leak: self.throttled_at.is_some_and(|at| cx.now.since(at) < THROTTLED_FOR),
+            user_limits: limits_of(&key.user, meta),
             connections: Filling { used: connections, free: connections_left },
             channels: Filling { used: channels, free: left(of_user.channels, channels.now) },
             queues: Filling { used: self.queues.trend(), free: queues_left.min(left(of_vhost.queues, in_vhost)) },
@@ -142,13 +166,13 @@ impl ClientWatch {
         }
         // Only then are all connections visited.
         if self.delivered_per_s > HEAVY_FACTOR * published_per_s {
-            judge_busiest_reader(clients, published_per_s, cx, out);
+            judge_busiest_reader(clients, published_per_s, meta, cx, out);
         }
         judge_exchanges(clients, meta, out);
     }
 }
 
-fn judge_busiest_reader(clients: &Clients, published_per_s: f64, cx: &Cx, out: &mut Collector<'_>) {
+fn judge_busiest_reader(clients: &Clients, published_per_s: f64, meta: &MetaMachine, cx: &Cx, out: &mut Collector<'_>) {
     let mut readers: BTreeMap<ClientKey, (Reading, Option<&str>)> = BTreeMap::new();
     for (conn, endpoint) in clients.connections.endpoints().filter(|(_, it)| it.caller.is_limited()) {
         let per_1000_s @ 1.. = endpoint.traffic.delivered.per_1000_s(cx.wall_ms) else { continue };
@@ -159,9 +183,23 @@ fn judge_busiest_reader(clients: &Clients, published_per_s: f64, cx: &Cx, out: &
     }
     let all_per_s: f64 = readers.values().map(|(reading, _)| reading.messages_per_s).sum();
     let Some((key, (reading, client_id))) = readers.iter().max_by_key(|(_, (it, _))| it.bytes_per_s) else { return };
-    let reading = Reading { others_per_s: all_per_s - reading.messages_per_s, published_per_s, ..*reading };
+    let of_user = readers.iter().filter(|(other, _)| *other != key && other.user == key.user);
+    let reading = Reading {
+        others_per_s: all_per_s - reading.messages_per_s,
+        published_per_s,
+        bytes_of_users_others_per_s: of_user.map(|(_, (it, _))| it.bytes_per_s).sum::<u64>()
+            * meta.members().count() as u64,
+        ..*reading
+    };
+    let user_limits = limits_of(&key.user, meta);
     judge(
-        &Stats::Client(ClientStats { key: Some(key), client_id: *client_id, reading, ..ClientStats::default() }),
+        &Stats::Client(ClientStats {
+            key: Some(key),
+            client_id: *client_id,
+            reading,
+            user_limits,
+            ..ClientStats::default()
+        }),
         out,
     );
 }

@@ -1,5 +1,7 @@
 //! The rules for clients, and for the messages that they publish to no queue.
 
+use holdfast_machines::meta::{Limits, Quotas};
+
 use crate::clients::connections::client_activity::ClientKey;
 use crate::findings::collector::{Collector, Details, Object};
 use crate::findings::next_steps::rabbitmqctl;
@@ -15,6 +17,9 @@ const CHURNED_CONNECTIONS: u64 = 10;
 const HEAVY_BYTES: u64 = 5 << 20;
 /// A heavy reader gets this many times what is published, and what all other clients of its member get.
 pub(in crate::findings) const HEAVY_FACTOR: f64 = 4.0;
+/// The limits that next steps set. They are below those at which the findings begin.
+const SUGGESTED_PRODUCERS: u64 = 1;
+const MIN_SUGGESTED_BYTES: u64 = 2 << 20;
 /// Fewer connections, channels or queues are no leak, unless a limit is near.
 const LEAKED_OBJECTS: u64 = 100;
 
@@ -37,6 +42,19 @@ pub(in crate::findings) struct Reading {
     pub messages_per_s: f64,
     pub others_per_s: f64,
     pub published_per_s: f64,
+    /// About what the other clients of its user read, on all members.
+    pub bytes_of_users_others_per_s: u64,
+}
+
+/// How the limits of a client's user are set.
+#[derive(Clone, Copy, Default)]
+pub(in crate::findings) enum UserLimits {
+    /// The user is not stored, or the cluster is too old.
+    #[default]
+    Unavailable,
+    /// The operator would undo a command.
+    Managed,
+    Settable(Limits),
 }
 
 #[derive(Clone, Copy, Default)]
@@ -45,11 +63,14 @@ pub(in crate::findings) struct ClientStats<'a> {
     pub client_id: Option<&'a str>,
     pub connects: Trend,
     pub producers: Trend,
+    /// Whether its new producers are held back for want of memory. It then creates few.
+    pub is_throttled_leak: bool,
     pub connections: Filling,
     pub channels: Filling,
     pub queues: Filling,
     pub reading: Reading,
     pub held: Option<HoldReason>,
+    pub user_limits: UserLimits,
 }
 
 fn client_of(key: &ClientKey, name: Option<&str>) -> FindingClient {
@@ -126,6 +147,34 @@ fn explanation(reason: HoldReason) -> &'static str {
     }
 }
 
+/// A limit of the user that ends an incident.
+struct Remedy {
+    /// In the management API, and in a `User`.
+    name: &'static str,
+    field: &'static str,
+    value: u64,
+    present: fn(Limits) -> Option<u64>,
+    effect: &'static str,
+}
+
+impl Remedy {
+    fn add_to(&self, mut details: Details, user: &str, limits: UserLimits) -> Details {
+        let Self { name, field, value, present, effect } = *self;
+        match limits {
+            UserLimits::Settable(limits) if present(limits).is_none_or(|present| present > value) => {
+                details.advice = format!("{} Until then, set a limit: {effect}", details.advice);
+                details.next_step = rabbitmqctl("set_user_limits", None, &[user, &format!("{{\"{name}\":{value}}}")]);
+            }
+            UserLimits::Managed => {
+                details.advice =
+                    format!("{} Until then, set spec.limits.{field} of its User to {value}: {effect}", details.advice);
+            }
+            UserLimits::Settable(_) | UserLimits::Unavailable => {}
+        }
+        details
+    }
+}
+
 pub(super) fn judge_client(client: &ClientStats<'_>, out: &mut Collector<'_>) {
     let Some(key) = client.key else { return };
     let name = format!("{}@{}", key.user, key.host);
@@ -142,14 +191,27 @@ pub(super) fn judge_client(client: &ClientStats<'_>, out: &mut Collector<'_>) {
         client: Some(client_of(key, client.client_id)),
         ..Details::default()
     };
-    if is_faster_than(client.producers, LEAKED_PRODUCERS) {
+    if client.is_throttled_leak || is_faster_than(client.producers, LEAKED_PRODUCERS) {
         out.add(Kind::ProducerLeak, Warning, object, || {
-            let summary =
-                format!("creates Kafka producers at {}, and each takes memory", per_second(client.producers.per_s()));
-            details(
-                summary,
-                "Reuse one producer, or set enable.idempotence=false.",
-                vec![("producers", client.producers.now)],
+            let summary = match client.is_throttled_leak {
+                true => "keeps creating Kafka producers, and is throttled because their memory runs short".into(),
+                false => format!(
+                    "creates Kafka producers at {}, and each takes memory",
+                    per_second(client.producers.per_s())
+                ),
+            };
+            let advice = "Reuse one producer, or set enable.idempotence=false.";
+            let remedy = Remedy {
+                name: Limits::PRODUCER_RATE,
+                field: "newProducersPerSecond",
+                value: SUGGESTED_PRODUCERS,
+                present: |limits| limits.new_producers_per_second,
+                effect: "it slows only the clients that keep creating producers.",
+            };
+            remedy.add_to(
+                details(summary, advice, vec![("producers", client.producers.now)]),
+                &key.user,
+                client.user_limits,
             )
         });
     }
@@ -184,15 +246,24 @@ pub(super) fn judge_client(client: &ClientStats<'_>, out: &mut Collector<'_>) {
             });
         }
     }
-    let Reading { bytes_per_s, messages_per_s, others_per_s, published_per_s } = client.reading;
+    let Reading { bytes_per_s, messages_per_s, others_per_s, published_per_s, bytes_of_users_others_per_s } =
+        client.reading;
     if bytes_per_s >= HEAVY_BYTES && messages_per_s >= HEAVY_FACTOR * others_per_s.max(published_per_s) {
         out.add(Kind::HeavyReader, Notice, object, || {
             let (bytes, messages) = (size(bytes_per_s), number(messages_per_s as u64));
             let summary = format!("reads {bytes}/s in {messages} messages, far more than is published or others read");
-            details(
-                summary,
-                "See whether it reads the same messages again and again.",
-                vec![("bytes_per_second", bytes_per_s)],
+            let advice = "If it reads the same messages again and again, correct it.";
+            let remedy = Remedy {
+                name: Quotas::READ_RATE,
+                field: "readBytesPerSecond",
+                value: MIN_SUGGESTED_BYTES.max(2 * bytes_of_users_others_per_s),
+                present: |limits| limits.quotas.read_bytes_per_second,
+                effect: "all clients of the user share it, so raise it if others need more.",
+            };
+            remedy.add_to(
+                details(summary, advice, vec![("bytes_per_second", bytes_per_s)]),
+                &key.user,
+                client.user_limits,
             )
         });
     }

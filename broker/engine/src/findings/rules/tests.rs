@@ -93,7 +93,7 @@ fn incidents_are_named_and_healthy_habits_do_not_alert() {
     let limit = LengthLimit { name: "max-length", filling: filling(600, 10, 400), rejects: true, ..LengthLimit::default() };
     let idle = Some(IdleConsumer { unacked: 1, idle_s: 590, ..IdleConsumer::default() });
     let lost = Overtaken { messages: 2_198, is_exact: true };
-    let reading = Reading { bytes_per_s: 90 * MIB, messages_per_s: 9e4, others_per_s: 2e3, published_per_s: 2e3 };
+    let reading = Reading { bytes_per_s: 90 * MIB, messages_per_s: 9e4, others_per_s: 2e3, published_per_s: 2e3, ..Reading::default() };
     let (fan_out, batch) = ([backlog("stuck", 400, 3), backlog("consumed", 1, 0)], [backlog("batch", 400, 10)]);
     let bounded = [Backlog { headroom: 50 * MIB, ..backlog("topic", 400, 3) }];
     let full = [backlog("old", 800, 0), Backlog { was_named: true, ..backlog("culprit", 100, 0) }, backlog("small", 100, 0)];
@@ -141,6 +141,7 @@ fn incidents_are_named_and_healthy_habits_do_not_alert() {
         ("a wrong binding key", Stats::Exchange(exchange), "notice unroutable x"),
         ("MQTT without subscribers", Stats::Exchange(ExchangeStats { name: "amq.topic", binding_keys: &[], ..exchange }), ""),
         ("a producer for each record", Stats::Client(ClientStats { producers: growing(999, 9), ..client }), "warning producer-leak app@h"),
+        ("a leak that is throttled", Stats::Client(ClientStats { is_throttled_leak: true, ..client }), "warning producer-leak app@h"),
         ("many producers start at once", Stats::Client(ClientStats { producers: Trend { oldest: 0, middle: 0, now: 999 }, ..client }), ""),
         ("a connection for each message", Stats::Client(ClientStats { connects: growing(9_999, 60), ..client }), "notice connection-churn app@h"),
         ("connections leak", Stats::Client(ClientStats { connections: filling(600, 5, 400), channels: filling(600, 5, u64::MAX), ..client }), "warning connection-leak app@h"),
