@@ -68,18 +68,33 @@ fn set_quota(vhost: &str, limits: Limits, bytes: u64) -> String {
     rabbitmqctl("set_vhost_limits", Some(vhost), &[&format!("{{{}}}", fields.join(","))])
 }
 
+/// The backlogs that no limit stops in time, and the space that the others leave them at their limits.
+fn beyond_limits<'a>(volume: &VolumeStats<'a>) -> (Vec<Backlog<'a>>, Filling) {
+    let mut backlogs = volume.backlogs.to_vec();
+    backlogs.sort_by_key(|it| it.headroom);
+    let mut free = volume.free_bytes;
+    backlogs.retain(|it| {
+        let will_take = if it.bytes.recent_growth() > 0 { it.headroom } else { 0 };
+        let is_stopped = it.headroom < free;
+        free -= if is_stopped { will_take } else { 0 };
+        !is_stopped
+    });
+    let used = backlogs.iter().fold(Trend::default(), |sum, it| sum.plus(it.bytes));
+    (backlogs, Filling { used, free })
+}
+
 /// The backlogs that stand out, or else the virtual host with most.
-fn culprits<'a>(volume: &VolumeStats<'a>, is_full: bool) -> Vec<Backlog<'a>> {
+fn culprits<'a>(backlogs: &[Backlog<'a>], is_full: bool) -> Vec<Backlog<'a>> {
     let weight = |it: &Backlog<'_>| if is_full { it.bytes.now } else { it.bytes.recent_growth() };
-    let total: u64 = volume.backlogs.iter().map(weight).sum();
+    let total: u64 = backlogs.iter().map(weight).sum();
     let stands_out =
         |it: &&Backlog<'a>| weight(it) > 0 && (weight(it) >= total / NAMED_PART || is_full && it.was_named);
-    let named: Vec<Backlog<'a>> = volume.backlogs.iter().filter(stands_out).copied().collect();
+    let named: Vec<Backlog<'a>> = backlogs.iter().filter(stands_out).copied().collect();
     if !named.is_empty() {
         return named;
     }
     let mut vhosts: BTreeMap<&str, Backlog<'a>> = BTreeMap::new();
-    for backlog in volume.backlogs {
+    for backlog in backlogs {
         let object = Object { type_: ObjectType::Vhost, name: backlog.object.vhost, ..backlog.object };
         let sum =
             vhosts.entry(object.vhost).or_insert(Backlog { object, tenant: backlog.tenant, ..Backlog::default() });
@@ -90,19 +105,17 @@ fn culprits<'a>(volume: &VolumeStats<'a>, is_full: bool) -> Vec<Backlog<'a>> {
 
 pub(super) fn judge_volume(volume: &VolumeStats<'_>, out: &mut Collector<'_>) {
     let used = volume.backlogs.iter().fold(Trend::default(), |sum, it| sum.plus(it.bytes));
-    let growing = volume.backlogs.iter().filter(|it| it.bytes.recent_growth() > 0);
-    let may_fill = growing.fold(0, |sum: u64, it| sum.saturating_add(it.headroom)) >= volume.free_bytes;
-    let forecast = Filling { used, free: volume.free_bytes }.forecast().filter(|_| may_fill);
+    let (unlimited, filling) = beyond_limits(volume);
     let is_of_messages = used.now >= volume.total_bytes / FILLING_PART;
-    let (severity, seconds_left) = match forecast {
+    let (severity, seconds_left) = match filling.forecast() {
         _ if volume.has_alarm && is_of_messages => (Critical, Some(0)),
         Some(forecast) if !volume.has_alarm => (forecast.severity, Some(forecast.seconds_left)),
         _ if is_of_messages && volume.free_bytes <= used.now / LAST_PART => (Warning, None),
         _ => return,
     };
-    for Backlog { object, bytes, stuck_consumer, tenant, .. } in
-        culprits(volume, volume.has_alarm || seconds_left.is_none())
-    {
+    let is_full = volume.has_alarm || seconds_left.is_none();
+    let suspects = if is_full { volume.backlogs } else { &unlimited };
+    for Backlog { object, bytes, stuck_consumer, tenant, .. } in culprits(suspects, is_full) {
         out.add(Kind::DiskFilling, severity, object, || {
             let (member, stored, rate) = (volume.member, size(bytes.now), bytes.per_s() as u64);
             let summary = match seconds_left {
