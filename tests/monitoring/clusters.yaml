@@ -271,6 +271,18 @@ tests:
     - labels: ALERTS{alertname="HoldfastQueuePaused", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
       value: 1
 
+- name: a delivery rate is forgotten
+  interval: 1m
+  input_series:
+  - {series: 'holdfast_queues_rate_limited{namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}', values: 1x1500}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertname="HoldfastQueueRateLimited", alertstate="firing"}', eval_time: 23h, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastQueueRateLimited", alertstate="firing"}
+    eval_time: 24h10m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastQueueRateLimited", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
+      value: 1
+
 - name: a replica is damaged, another quarantined; the member of calm restarts
   interval: 1m
   input_series:

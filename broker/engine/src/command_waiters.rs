@@ -38,6 +38,8 @@ pub(crate) enum Tracked {
     Trace { size: usize },
     /// A command for Kafka clients, by its number.
     Kafka(u64),
+    /// The request with which a job closes a round, by its number.
+    Job(u64),
     /// The end of a channel, or of all channels of a connection. `opened` is when the first of them was opened. If
     /// nothing was sent to a group since then, the group does not know the channels, and this command can be dropped.
     End { conn: ConnId, opened: Instant },
@@ -85,6 +87,10 @@ pub(crate) enum Waiter {
     StreamChange(AdminRequestId),
     /// A pause of a queue, or its end.
     Pause(AdminRequestId),
+    /// A person who starts, resumes or cancels a job.
+    SteerJob(AdminRequestId),
+    /// The same number as in [`Tracked::Job`].
+    Job(u64),
     /// A move that asks how much a queue takes.
     Capacity(AdminRequestId),
     /// The same number as in [`Tracked::Kafka`].

@@ -51,6 +51,7 @@ use crate::io::{ConnId, Input, Output};
 use crate::kafka::Kafka;
 use crate::leaders::Leaders;
 use crate::leaders::dead_letters::DeadLetterPublisher;
+use crate::leaders::jobs::JobRunner;
 use crate::leaders::topic_compaction::clean;
 use crate::log_subject::{Subject, SubjectNames};
 use crate::placement::Placer;
@@ -329,6 +330,7 @@ impl Member {
             any |= self.gather_connection_counts();
             any |= self.clients.check_all_barriers(&mut self.cluster, &mut self.cx);
             any |= self.publisher().send_dead_letters();
+            any |= self.job_runner().run();
             any |= self.clients.commands.send_sequences(
                 &|group| self.clients.consumers.consumes_from(group),
                 &mut self.cluster,
@@ -417,6 +419,7 @@ impl Member {
             self.publisher().tick_closing_sessions();
             self.leaders.tick_deadlines(&mut self.cluster, &mut self.cx);
             self.leaders.tick_searches(&self.cluster, &mut self.cx);
+            self.leaders.jobs.tick();
             self.leaders.tick_repacking(&self.cluster, &mut self.cx);
             self.leaders.tick_packing(&mut self.cluster, &mut self.cx);
             clean(&mut self.leaders, &mut self.cluster, &mut self.cx);
@@ -632,6 +635,11 @@ impl Member {
     fn publisher(&mut self) -> DeadLetterPublisher<'_> {
         let Self { leaders, clients, cluster, cx, .. } = self;
         DeadLetterPublisher { leaders, gateway: clients, cluster, cx }
+    }
+
+    pub(crate) fn job_runner(&mut self) -> JobRunner<'_> {
+        let Self { leaders, clients, cluster, cx, .. } = self;
+        JobRunner { leaders, gateway: clients, cluster, cx }
     }
 
     pub(crate) fn in_place(&mut self) -> InPlaceRestore<'_> {

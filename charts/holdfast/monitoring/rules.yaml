@@ -189,6 +189,16 @@ groups:
         Its consumers get nothing, while publishing continues. The console's first page names it. If the incident is over,
         resume it there, or with `kubectl holdfast resume-queue`. See "Pause a queue" in docs/queues.md.
 
+  - alert: HoldfastQueueRateLimited
+    expr: max by (namespace, messagequeuecluster) (max_over_time(holdfast_queues_rate_limited[3m])) > 0
+    for: 1d
+    labels: {severity: warning}
+    annotations:
+      summary: "A queue of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} has had a delivery rate for a day"
+      description: >-
+        The console's first page names it. If its consumers can take more, resume it without a rate there, or with
+        `kubectl holdfast resume-queue`. See "Release a backlog gently" in docs/queues.md.
+
   - alert: HoldfastDamagedReplicas
     expr: |
       sum by (namespace, messagequeuecluster, pod) (

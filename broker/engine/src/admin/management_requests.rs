@@ -283,6 +283,16 @@ impl Member {
                     .inspect_queue(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, what)
                     .map(|()| None);
             }
+            ManagementAction::Find { vhost, name, user, request: wanted } => {
+                return self
+                    .find(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, wanted)
+                    .map(|()| None);
+            }
+            ManagementAction::QueueLimits { vhost, name } => {
+                let settings =
+                    self.cluster.metadata().and_then(|it| it.settings_of(*it.vhost(&vhost)?.queues.get(&name)?));
+                return now(ManagementReply::QueueLimits(settings.map(|(_, limits)| limits).unwrap_or_default()));
+            }
             ManagementAction::Sessions { sessions } => {
                 self.need_message_operations()?;
                 self.gather(ReportQuery::Sessions(sessions), GatherPurpose::Sessions { request });
@@ -333,6 +343,13 @@ impl Member {
                 return self
                     .set_paused(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, is_paused)
                     .map(|()| None);
+            }
+            ManagementAction::ResumeAtRate { vhost, name, user, per_second } => {
+                let access = QueueAccess { vhost: &vhost, name: &name, user: &user };
+                return self.resume_at_rate(request, access, per_second).map(|()| None);
+            }
+            ManagementAction::Job { vhost, name, user, request: wanted } => {
+                return self.steer_job(request, QueueAccess { vhost: &vhost, name: &name, user: &user }, *wanted);
             }
             ManagementAction::ChangeStream { vhost, name, user, change } => {
                 return self

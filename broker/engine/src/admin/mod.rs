@@ -17,6 +17,7 @@
 //! `authorize_queue_access` looks up a queue and checks the user's permission. `message_flow_report` reports the paths
 //! from publishers to consumers, and `login_counts` a member's logins. `kafka_acls` lists and changes ACLs.
 //! `list_topics` lists Kafka topics. `capacity_for_moves` tells a move how much its target queues take.
+//! `jobs` checks, starts, resumes and cancels jobs, and searches queues.
 
 mod access_reports;
 mod authorize_queue_access;
@@ -26,6 +27,7 @@ mod canary_queues;
 mod capacity_for_moves;
 mod conditional_delete;
 mod import_dry_run;
+mod jobs;
 mod kafka_acls;
 mod last_known_member_stats;
 mod list_runtime_parameters;
@@ -51,7 +53,6 @@ mod super_streams_and_topics;
 mod zone_risk_text;
 mod zone_risks;
 
-pub use crate::api::AclRecord;
 pub use crate::api::{
     AccessReport, AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, Alarm, Caller, ClientsReport,
     ExchangeDetail, ExpectedMember, Failover, GlobalParametersReport, GroupReport, Health, ImportedObject, KnownMember,
@@ -60,6 +61,7 @@ pub use crate::api::{
     QueueReport, RaftGroupCounts, RebalanceReport, ReplicaReport, UserCredentials, UserReport, VhostReport,
     VhostTotals, Vhosts, ZoneFault,
 };
+pub use crate::api::{AclRecord, JobRequest};
 pub use crate::api::{
     CanaryNeeds, CanaryReadiness, DesiredTopic, MoveRoute, PartitionStream, StreamChange, StreamPage,
     StreamPageMessage, StreamStart, TopicLayout,
@@ -75,6 +77,7 @@ pub use crate::stats::{
     PathDeliveries, PathEnd, ProcessStats, Promotion, QueueUsage, Rate, RepairReport, SHOWN_BYTES, Sample,
     SocketDetails, Superseded, ThreadStats, TlsDetails, Uncommitted, WaitingMessage, ZoneRisk,
 };
+pub use crate::stats::{FindRequest, FoundMessage, FoundPage, JobReport, JobWait, RateLimitedDelivery, UnfinishedJob};
 pub use crate::stats::{Finding, FindingClient, FindingKind, FindingObject, FindingSeverity, HoldReason, ObjectType};
 pub use crate::stats::{
     Inspection, InspectionResult, LagSummary, MemoryKind, OwnerMemoryUsage, ProducerStats, QuotaUse, ReaderPosition,

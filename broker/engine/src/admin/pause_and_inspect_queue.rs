@@ -1,10 +1,12 @@
-//! Handles the admin requests that pause a queue, and that list its unacknowledged messages and its message groups.
+//! Handles the admin requests that pause a queue or slow it down, and that list its unacknowledged messages, its
+//! message groups and its jobs.
 
 use holdfast_access::Operation;
 use holdfast_machines::queue::{QueueCommand, QueueReply};
 use holdfast_machines::{Machine, MachineVersion};
 
 use crate::admin::authorize_queue_access::{LedQueue, QueueAccess};
+use crate::admin::jobs::check_rate;
 use crate::admin::management_requests::missing;
 use crate::admin::scatter_gather::GatherPurpose;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
@@ -43,6 +45,21 @@ impl Member {
         Ok(())
     }
 
+    pub(super) fn resume_at_rate(
+        &mut self,
+        request: AdminRequestId,
+        access: QueueAccess<'_>,
+        per_second: u32,
+    ) -> Result<(), AdminError> {
+        let LedQueue { queue, group, .. } = self.led_queue(access, Operation::Pause)?;
+        self.need_jobs()?;
+        check_rate(per_second)?;
+        self.cluster.admin_requests.expect_response(request, &self.cx);
+        let command = QueueCommand::ResumeAtRate { queue, per_second };
+        self.clients.ask(group, command, Waiter::Pause(request), &mut self.cluster);
+        Ok(())
+    }
+
     pub(crate) fn pause_answered(&mut self, request: AdminRequestId, reply: &QueueReply) {
         let result = match reply {
             QueueReply::Stats { .. } => Ok(AdminReply::Done),
@@ -60,7 +77,11 @@ impl Member {
         what: Inspection,
     ) -> Result<(), AdminError> {
         let LedQueue { queue, leader, .. } = self.led_queue(access, Operation::Browse)?;
-        self.need_message_operations()?;
+        if what == Inspection::Jobs {
+            self.need_jobs()?
+        } else {
+            self.need_message_operations()?
+        }
         self.ask_member(leader, &ReportQuery::Inspect { queue, what }, GatherPurpose::Inspection { request });
         Ok(())
     }

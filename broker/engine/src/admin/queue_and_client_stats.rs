@@ -27,6 +27,7 @@ use crate::leaders::oldest_message_age::OldMessage;
 use crate::member::Member;
 use crate::peer_protocol::raft_group_ids::group_of;
 use crate::peer_protocol::stats_reports::{ReportPart, ReportQuery};
+use crate::stats::{RateLimitedDelivery, UnfinishedJob};
 
 /// The maximum size of the properties that a client sent about itself. Reports leave out larger properties.
 const MAX_PROPERTIES_BYTES: usize = 4 << 10;
@@ -114,8 +115,8 @@ impl Member {
                     parts.last_mut().into_iter().for_each(|part| part.risks.push(risk.clone()));
                 }
             }
-            // `Leaders::peek_messages` sends this answer, because it may have to read the messages from the disk.
-            ReportQuery::Messages { .. } => {}
+            // `Leaders` sends these answers, because it may have to read the messages from the disk.
+            ReportQuery::Messages { .. } | ReportQuery::Find { .. } => {}
             ReportQuery::Clients | ReportQuery::Consumers(_) => {
                 let only = if let ReportQuery::Consumers(queue) = query { Some(*queue) } else { None };
                 for (_, machine, queue) in self.led_queues(only.as_ref().map(std::slice::from_ref)) {
@@ -153,6 +154,7 @@ impl Member {
             Inspection::Unacked { after, count } => {
                 InspectionResult::Unacked { page: machine.unacked(queue, after, count.into(), now_ms) }
             }
+            Inspection::Jobs => InspectionResult::Jobs { jobs: self.job_reports(group, machine, queue) },
             Inspection::MessageGroups { count } => {
                 InspectionResult::MessageGroups { report: machine.message_groups(queue, count.into(), now_ms) }
             }
@@ -238,6 +240,11 @@ impl Member {
                 stream: stream.map(|stream| holdfast_machines::queue::StreamSummary { consumers, ..stream.summary() }),
                 lags_ms: lags_ms.unwrap_or_default(),
                 paused_for_ms: machine.paused_since_ms(queue).map(|since_ms| now_ms.saturating_sub(since_ms)),
+                delivery_rate: machine.delivery_rate(queue).map(|rate| RateLimitedDelivery {
+                    per_second: rate.per_second,
+                    first_expiry_ms: machine.first_expiry_ms(queue).map(|at_ms| at_ms.saturating_sub(now_ms)),
+                }),
+                job: machine.job(queue).map(|job| UnfinishedJob { id: job.summary().id, state: job.summary().state }),
                 memory_bytes: Some(machine.memory_bytes(queue)),
             };
             reported.push((queue, stats_of(machine, queue, stats, arrived_ms, now_ms), usage));

@@ -55,6 +55,7 @@ impl ManagementAction {
             | Self::Totals { .. }
             | Self::Members
             | Self::Messages { .. }
+            | Self::Find { .. }
             | Self::Inspect { .. }
             | Self::Reach { .. }
             | Self::Clients

@@ -12,7 +12,7 @@ use holdfast_machines::field_table::Arguments;
 use holdfast_machines::ids::{MessageRef, QueueId, SessionId};
 use holdfast_machines::in_place_restore_types;
 use holdfast_machines::meta::{Binding, Component, Destination, LinkParameter, ParameterName, PolicyKind};
-use holdfast_machines::queue::{LostBatch, MessageGroupsReport, QueueCapacity, UnackedPage, UnackedPlace};
+use holdfast_machines::queue::{JobId, LostBatch, MessageGroupsReport, QueueCapacity, UnackedPage, UnackedPlace};
 
 use crate::admin::{self, AdminAction, AdminError, AdminErrorKind, AdminReply, ManagementAction, ManagementReply};
 use crate::admin::{Inspection, InspectionResult, NameSelector, PathEnd, Vhosts};
@@ -167,6 +167,15 @@ pub mod manage {
         MessageGroups { vhost: String, name: String, user: Identity, count: u16 }
             = (ManagementAction::Inspect { vhost, name, user, what: Inspection::MessageGroups { count } }) -> MessageGroupsReport:
             ManagementReply::Inspection(InspectionResult::MessageGroups { report }) => report;
+        QueueLimits { vhost: String, name: String } -> holdfast_machines::queue::QueueLimits:
+            ManagementReply::QueueLimits(limits) => limits;
+        Jobs { vhost: String, name: String, user: Identity }
+            = (ManagementAction::Inspect { vhost, name, user, what: Inspection::Jobs }) -> Vec<admin::JobReport>:
+            ManagementReply::Inspection(InspectionResult::Jobs { jobs }) => jobs;
+        Find { vhost: String, name: String, user: Identity, request: Box<admin::FindRequest> } -> admin::FoundPage:
+            ManagementReply::Inspection(InspectionResult::Found { page }) => page;
+        Job { vhost: String, name: String, user: Identity, request: Box<admin::JobRequest> } -> Option<JobId>:
+            ManagementReply::Job(job) => job;
         Sessions { sessions: BTreeSet<SessionId> } -> BTreeMap<SessionId, admin::SessionReport>:
             ManagementReply::Sessions(found) => found;
         ReadStream { vhost: String, name: String, user: Identity, from: admin::StreamStart, count: u64 } -> admin::StreamPage:

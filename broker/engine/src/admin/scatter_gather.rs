@@ -314,6 +314,9 @@ impl Member {
             let peek = Peek { number, from, queue, skip, count };
             return self.leaders.peek_messages(peek, &mut self.cluster, &mut self.cx);
         }
+        if let ReportQuery::Find { queue, request } = query {
+            return self.job_runner().find(from, number, queue, *request);
+        }
         let parts = self.report(&query);
         let last = parts.len() - 1;
         let reads_resources = from == self.cluster.me()

@@ -15,6 +15,7 @@ use holdfast_machines::meta::{
     VhostDetails,
 };
 use holdfast_machines::queue::QueueCapacity;
+use holdfast_machines::queue::{JobId, JobSpec, QueueLimits};
 
 use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
 use crate::stats::{
@@ -226,6 +227,32 @@ pub enum ManagementAction {
         user: Identity,
         is_paused: bool,
     },
+    /// Resumes a queue's deliveries at so many messages a second, if `user` may configure it.
+    ResumeAtRate {
+        vhost: String,
+        name: String,
+        user: Identity,
+        per_second: u32,
+    },
+    /// Returns the limits that a queue's arguments and policies give it.
+    QueueLimits {
+        vhost: String,
+        name: String,
+    },
+    /// Lists and counts a queue's messages that match a filter, if `user` may read the queue.
+    Find {
+        vhost: String,
+        name: String,
+        user: Identity,
+        request: Box<crate::stats::FindRequest>,
+    },
+    /// Checks, starts, resumes or cancels a job of a queue.
+    Job {
+        vhost: String,
+        name: String,
+        user: Identity,
+        request: Box<JobRequest>,
+    },
     /// Asks a queue's leader about its deliveries, if `user` may read the queue.
     Inspect {
         vhost: String,
@@ -354,6 +381,9 @@ impl ManagementAction {
             | Self::DeleteSuperStream { user, .. }
             | Self::Messages { user, .. }
             | Self::SetPaused { user, .. }
+            | Self::ResumeAtRate { user, .. }
+            | Self::Find { user, .. }
+            | Self::Job { user, .. }
             | Self::Inspect { user, .. }
             | Self::ReadStream { user, .. }
             | Self::ChangeStream { user, .. }
@@ -361,6 +391,31 @@ impl ManagementAction {
             _ => None,
         }
     }
+}
+
+/// `accepts_unsafe_target` is the user's consent to a target that may lose or drop the messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JobRequest {
+    /// Fails if a start would, except for a parked queue that is still missing. Changes nothing.
+    Check {
+        spec: JobSpec,
+        accepts_unsafe_target: bool,
+    },
+    Start {
+        spec: JobSpec,
+        accepts_unsafe_target: bool,
+    },
+    /// The job goes on in the name of the user who resumes it. `spec` is its own.
+    Resume {
+        job: JobId,
+        spec: JobSpec,
+        accepts_unsafe_target: bool,
+    },
+    /// `owner` is the job's user. Anybody else needs the permission to configure the queue.
+    Cancel {
+        job: JobId,
+        owner: String,
+    },
 }
 
 /// Where a moved message would go.
@@ -484,6 +539,9 @@ pub enum ManagementReply {
     /// The result of a [`StreamChange`].
     StreamChanged(u64),
     Reach(u64),
+    QueueLimits(QueueLimits),
+    /// `None` after [`JobRequest::Check`].
+    Job(Option<JobId>),
     /// Names of queues.
     Route(Vec<String>),
     MoveRoutes(Vec<MoveRoute>),

@@ -37,9 +37,9 @@ pub use stream_management_types::{StreamChange, StreamPage, StreamPageMessage};
 
 pub use management::{
     AccessReport, AclRecord, Caller, ClientsReport, DesiredTopic, ExchangeDetail, GlobalParametersReport,
-    ImportedObject, ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy, MoveRoute,
-    NameSelector, OwnQueue, PartitionStream, PermissionRecord, QueueDetail, QueueName, TopicLayout, VhostReport,
-    VhostTotals, Vhosts,
+    ImportedObject, JobRequest, ManagementAction, ManagementReply, MemberStatus, MembersReport, MetadataCopy,
+    MoveRoute, NameSelector, OwnQueue, PartitionStream, PermissionRecord, QueueDetail, QueueName, TopicLayout,
+    VhostReport, VhostTotals, Vhosts,
 };
 
 /// A user with a hashed password (PHC string).

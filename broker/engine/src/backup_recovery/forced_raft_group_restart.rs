@@ -168,6 +168,7 @@ impl NextIncarnations {
         let renew = |machine: AnyMachine, missing: &MissingPayloads| match machine {
             AnyMachine::Queue(machine) => {
                 let mut machine = machine.in_incarnation(counter);
+                machine.abort_jobs();
                 if !missing.is_empty() {
                     lost = machine.continue_without(&|index| missing.contains(index)).values().sum();
                 }

@@ -266,6 +266,17 @@ impl InPlaceRestore<'_> {
                     RestoreContinuation::Count,
                 );
             }
+            RestoreStep::DeliveryRate { target, per_second } => {
+                if self.cluster.metadata().is_some_and(|meta| meta.version() < MachineVersion::JOBS) {
+                    let error = "queues can have a delivery rate once all members run this release";
+                    return Err(refused(AdminErrorKind::Conflict, error, "finish the upgrade first"));
+                }
+                let Some((group, queue)) = target_of(&target, self.cluster.metadata())? else {
+                    return Ok(Some(COMPLETE));
+                };
+                let command = QueueCommand::ResumeAtRate { queue, per_second };
+                return self.ask(request, group, command, RestoreContinuation::Count);
+            }
             RestoreStep::CompleteQueue { target, messages } => {
                 let Some((group, queue)) = target_of(&target, self.cluster.metadata())? else {
                     return Ok(Some(COMPLETE));

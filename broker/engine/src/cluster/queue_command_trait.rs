@@ -4,7 +4,7 @@
 //! A member has one sequence of commands for each queue's Raft group, and `clients` keeps it.
 
 use holdfast_machines::codec::Message;
-use holdfast_machines::ids::RaftGroupId;
+use holdfast_machines::ids::{QueueId, RaftGroupId};
 use holdfast_machines::queue::QueueCommand;
 
 use crate::amqp::reply_address::ReplyAddress;
@@ -41,6 +41,9 @@ pub(crate) trait Gateway {
         copies: u8,
         cluster: &mut Cluster,
     );
+
+    /// Whether a queue gets no messages now: it is about to be deleted, or is transient and its member is full.
+    fn holds_back_messages_for(&self, queue: QueueId, cluster: &Cluster, cx: &Cx) -> bool;
 
     /// Withdraws the dead letters of a group that still wait for the leaders of their target queues.
     fn withdraw_dead_letters(&mut self, from: RaftGroupId);

@@ -62,6 +62,7 @@ pub struct Metrics {
     pub dead_letters_waiting: u64,
     /// Of the queues led here.
     pub queues_paused: u64,
+    pub queues_rate_limited: u64,
     /// How often this member, as a gateway, sent commands to a group again or asked it for missing answers.
     pub resent: u64,
     /// For how long the last point of the archive held back confirms and deliveries.

@@ -2,6 +2,9 @@
 
 use std::fmt::Write;
 
+use holdfast_machines::ids::MessageRef;
+use holdfast_machines::selector::Selection;
+
 fn shell_word(text: &str) -> String {
     if !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || "-_./:@".contains(it)) {
         return text.to_owned();
@@ -18,12 +21,21 @@ fn shell_word(text: &str) -> String {
     format!("$'{escaped}'")
 }
 
+/// `command` may have options, which are not quoted.
 pub(super) fn rabbitmqctl(command: &str, vhost: Option<&str>, arguments: &[&str]) -> String {
     let option =
         vhost.map(|vhost| format!("{}{}", if vhost.starts_with('-') { "--vhost=" } else { "-p " }, shell_word(vhost)));
     let end_of_options = arguments.iter().any(|it| it.starts_with('-')).then(|| "--".to_owned());
     let words = [format!("rabbitmqctl {command}")].into_iter().chain(option).chain(end_of_options);
     words.chain(arguments.iter().map(|it| shell_word(it))).collect::<Vec<_>>().join(" ")
+}
+
+pub(super) fn park_message(vhost: &str, queue: &str, at: MessageRef) -> String {
+    rabbitmqctl(
+        &format!("park_messages --count 1 --selector \"{}\"", Selection::selector_of(at)),
+        Some(vhost),
+        &[queue],
+    )
 }
 
 /// The next step for a stuck consumer, for a caller who may know its connection.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_machines::field_table::Value;
 use holdfast_machines::ids::{ConsumerId, QueueId, RaftGroupId};
 use holdfast_machines::meta::{CANARY_VHOST, Destination, MetaMachine, QueueInfo};
-use holdfast_machines::queue::{DropCounts, LimitUse, QueueMachine};
+use holdfast_machines::queue::{DropCounts, JobState, LimitUse, QueueMachine};
 use holdfast_machines::time::{Duration, Instant};
 
 use super::collector::{Collector, Object};
@@ -102,6 +102,7 @@ impl Watched {
             || !is_quiet
             || self.stream.is_some()
             || machine.paused_since_ms(queue).is_some()
+            || machine.delivery_rate(queue).is_some()
     }
 
     fn sample_holders(&mut self, machine: &QueueMachine, queue: QueueId, now_ms: u64, now: Instant) {
@@ -273,6 +274,11 @@ impl QueueWatch {
                 acknowledged: it.acknowledged.trend(),
                 oldest_s,
                 paused_s: machine.paused_since_ms(queue).map(seconds_since),
+                rate_limit: machine.delivery_rate(queue).map(|rate| rate.per_second),
+                job_paused_by: machine.job(queue).and_then(|job| match job.summary().state {
+                    JobState::Paused { reason } => Some(reason),
+                    _ => None,
+                }),
                 limit: it.length_limit(machine, queue, info),
                 holds_dead_letters: self.dead_letter_queues.1.contains(&queue),
                 has_message_groups: info.arguments.get("x-message-group-by").is_some(),

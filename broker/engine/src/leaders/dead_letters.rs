@@ -314,7 +314,13 @@ enum RouteOutcome {
 
 impl Leaders {
     /// Gives a command of the leader to a group, or to the transient queues.
-    fn notify_machine(&mut self, group: RaftGroupId, command: QueueCommand, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn notify_machine(
+        &mut self,
+        group: RaftGroupId,
+        command: QueueCommand,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
         match group == cluster.local.transient_group() {
             true => self.transient_command(command),
             false => self.propose_own(group, vec![command], cluster, cx),

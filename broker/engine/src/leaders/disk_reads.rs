@@ -20,6 +20,7 @@ use crate::io::{Output, Severity};
 use crate::leaders::Leaders;
 use crate::leaders::assignments::SearchedQueue;
 use crate::leaders::head_timestamps::Head;
+use crate::leaders::jobs::QueueTask;
 use crate::leaders::message_peek::Peek;
 use crate::leaders::oldest_message_age::OldMessage;
 
@@ -62,6 +63,8 @@ pub(crate) enum DeferredRequest {
     Repack { group: RaftGroupId },
     /// The search for messages that consumers select.
     Search(SearchedQueue),
+    /// A job, or a person's search.
+    Job(QueueTask),
 }
 
 /// Who waits for a reading. Each asker has at most one.
@@ -76,6 +79,7 @@ enum ReadRequester {
     Arrival(QueueId),
     Head(QueueId),
     Search(QueueId),
+    Job(QueueTask),
 }
 
 impl DeferredRequest {
@@ -90,6 +94,7 @@ impl DeferredRequest {
             Self::Arrival(old) => ReadRequester::Arrival(old.queue),
             Self::Head(head) => ReadRequester::Head(head.queue),
             Self::Search(searched) => ReadRequester::Search(searched.queue),
+            Self::Job(task) => ReadRequester::Job(*task),
         }
     }
 
@@ -102,6 +107,7 @@ impl DeferredRequest {
             | Self::Repack { group }
             | Self::Peek { group, .. }
             | Self::Search(SearchedQueue { group, .. })
+            | Self::Job(QueueTask { of: SearchedQueue { group, .. }, .. })
             | Self::Head(Head { group, .. })
             | Self::Arrival(OldMessage { group, .. }) => *group,
         }
@@ -284,6 +290,7 @@ impl Leaders {
             DeferredRequest::Peek { peek, .. } => self.peek_messages(peek, cluster, cx),
             DeferredRequest::Head(head) => self.head_read(head, cluster, cx),
             DeferredRequest::Search(searched) => self.search_read(searched, cluster, cx),
+            DeferredRequest::Job(task) => self.jobs.was_read(task),
             DeferredRequest::Arrival(old) => self.look_up_arrival(old, cluster, cx),
         }
     }

@@ -44,6 +44,7 @@ impl CommandKinds {
             | QueueCommand::Get { .. }
             | QueueCommand::Offer { .. }
             | QueueCommand::OfferMoved { .. }
+            | QueueCommand::StoreForJob { .. }
             | QueueCommand::Forward { .. } => self.others = true,
             _ => (self.others, self.changes_queues) = (true, true),
         }

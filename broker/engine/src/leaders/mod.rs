@@ -19,6 +19,7 @@
 //! | `delivery_by_reference` | leaves out the messages that a gateway has in its own replica |
 //! | `min_in_sync_replicas` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
 //! | `assignments` | searches queues for the messages that consumers select |
+//! | `jobs` | moves and deletes the messages that match a filter; finds them for people |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `expiry_timers` | entries that let messages and queues expire while nothing else happens |
 //! | `stream_entry_merging` | packs the chunks of streams |
@@ -37,7 +38,7 @@
 //! | `transient_queues`, `transient_exchange_cleanup` | queues without Raft; exchanges that end when all members are down |
 
 mod announce_and_resend;
-mod assignments;
+pub(crate) mod assignments;
 pub(crate) mod attach_message_contents;
 mod chosen_offset_gap;
 mod cross_queue_batching;
@@ -49,6 +50,7 @@ mod entry_builder;
 mod entry_timestamps;
 mod expiry_timers;
 pub(crate) mod head_timestamps;
+pub(crate) mod jobs;
 mod merge_entries_on_followers;
 pub(crate) mod message_peek;
 pub(crate) mod min_in_sync_replicas;
@@ -102,6 +104,7 @@ pub(crate) struct Leaders {
     fallback_clocks: FallbackClocks,
     reads: Reads,
     searches: assignments::Searches,
+    pub(crate) jobs: jobs::Jobs,
     arrivals: ArrivalTimes,
     heads: HeadTimestamps,
     history: StatsHistory,

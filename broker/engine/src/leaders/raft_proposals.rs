@@ -281,12 +281,13 @@ impl Leaders {
         })
     }
 
-    /// When the entries that wait must be proposed, or searches go on.
+    /// When the entries that wait must be proposed, or searches and jobs go on.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.linger
             .until()
             .into_iter()
             .chain(self.searches.next_deadline())
+            .chain(self.jobs.has_due().then(|| self.searches.budget.refills_at()))
             .chain(self.dead_letters.next_deadline())
             .min()
     }
@@ -373,6 +374,7 @@ impl Leaders {
         self.leaderships.no_longer(group);
         self.deadlines.forget(group);
         self.searches.forget(group);
+        self.jobs.forget(group);
         self.repacking.forget(group);
         self.packing.forget(group);
         self.fallback_clocks.forget(group);
@@ -456,6 +458,7 @@ impl Leaders {
         let machines = groups.filter_map(|group| self.queue_machine(group, cluster));
         for (machine, (queue, stats)) in machines.flat_map(|machine| machine.queues().map(move |it| (machine, it))) {
             metrics.queues_paused += u64::from(machine.paused_since_ms(queue).is_some());
+            metrics.queues_rate_limited += u64::from(machine.delivery_rate(queue).is_some());
             let (ready_bytes, unacked_bytes) = machine.body_bytes(queue);
             metrics.ready_body_bytes += ready_bytes;
             metrics.unacked_body_bytes += unacked_bytes;
@@ -586,6 +589,7 @@ impl Leaders {
         cluster.effect_barrier.forget(group);
         self.reads.forget(group);
         self.searches.forget(group);
+        self.jobs.forget(group);
         self.follower_packs.forget(group);
         self.repacking.forget(group);
         self.packing.forget(group);
@@ -643,6 +647,7 @@ impl Leaders {
         self.watch_deadline(group, cluster);
         self.take_over_packing(group, cluster);
         self.take_over_searches(group, cluster);
+        self.take_over_jobs(group, cluster);
         if self.queue_machine(group, cluster).is_some_and(|machine| machine.dead_letter_count() > 0) {
             self.dead_letters.schedule_check(group);
         }

@@ -33,6 +33,7 @@ impl Leaders {
                     super::topic_compaction::clean(self, cluster, cx);
                 }
                 QueueEffect::AssignmentDue { queue } => self.searches.wake(SearchedQueue { group, queue }),
+                QueueEffect::JobDue { queue } => self.jobs.wake_job(SearchedQueue { group, queue }),
                 QueueEffect::DeadLetters { .. } => self.dead_letters.schedule_check(group),
                 QueueEffect::Deadline { at_ms } => self.deadlines.record(group, at_ms),
                 _ => {}

@@ -63,6 +63,8 @@ fn queue_that_sets_ttl(command: &QueueCommand) -> Option<QueueId> {
         | QueueCommand::PublishOnce { queue, .. }
         | QueueCommand::Restore { queue, .. }
         | QueueCommand::AppendLost { queue, .. }
+        | QueueCommand::OfferMoved { queue, .. }
+        | QueueCommand::StoreForJob { queue, .. }
         | QueueCommand::TakeDeadLetter { queue, .. }
         | QueueCommand::OfferDeadLetter { queue, .. } => Some(*queue),
         _ => None,

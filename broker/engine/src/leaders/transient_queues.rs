@@ -303,6 +303,7 @@ impl Leaders {
     pub(crate) fn drop_transient(&mut self, cluster: &mut Cluster) {
         self.transient = TransientHost::default();
         self.searches.forget(cluster.local.transient_group());
+        self.jobs.forget(cluster.local.transient_group());
         cluster.alarms.transient_full = false;
         self.leaderships.forget_payload();
     }

@@ -305,6 +305,7 @@ impl Member {
                 ToSelf::BootIsOver(boot) if boot == self.cluster.local.boot() => self.declared_dead(),
                 ToSelf::BootIsOver(_) => {}
                 ToSelf::Stored(Tracked::Kafka(number)) => self.kafka.command_ended(number, None),
+                ToSelf::Stored(Tracked::Job(request)) => self.leaders.jobs.target_answered(request, None),
                 ToSelf::Stored(tracked) => self.leaders.dead_letter_stored(tracked, &self.cluster, &self.cx),
                 ToSelf::NotStored { group, number, attempt } => {
                     self.leaders.dead_letters.send_again(group, number, attempt)

@@ -21,6 +21,8 @@ impl Member {
             | Waiter::AdminDelete { .. }
             | Waiter::StreamChange(_)
             | Waiter::Pause(_)
+            | Waiter::SteerJob(_)
+            | Waiter::Job(_)
             | Waiter::Capacity(_)
             | Waiter::Kafka(_)
             | Waiter::InPlace { .. }
@@ -56,6 +58,7 @@ impl Member {
         self.cluster.begin_new_run(&mut self.cx);
         self.leaders.drop_transient(&mut self.cluster);
         self.leaders.dead_letters.begin_again();
+        self.leaders.jobs.begin_again();
         self.cluster.resend_hello(&mut self.cx);
     }
 
@@ -105,6 +108,8 @@ impl Member {
             Waiter::Kafka(number) => self.kafka.command_ended(number, Some(reply)),
             Waiter::Capacity(request) => self.capacity_answered(request, &reply),
             Waiter::Pause(request) => self.pause_answered(request, &reply),
+            Waiter::SteerJob(request) => self.job_answered(request, &reply),
+            Waiter::Job(request) => self.leaders.jobs.target_answered(request, Some(&reply)),
             Waiter::StreamChange(request) => self.stream_change_answered(request, reply),
             _ => {}
         }

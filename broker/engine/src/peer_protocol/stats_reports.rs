@@ -14,6 +14,7 @@ use crate::stats::{
     ProcessStats, QueueUsage, Rate, ReaderCounts, ReaderPosition, RepairReport, Sample, SessionReport, SocketDetails,
     StreamDiskUsage, ThreadStats, TlsDetails, Uncommitted, WaitingMessage, ZoneRisk,
 };
+use crate::stats::{FindRequest, FoundMessage, FoundPage, JobReport, RateLimitedDelivery, UnfinishedJob};
 
 /// A question to a member, which it answers with a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +66,11 @@ pub(crate) enum ReportQuery {
     Sessions(BTreeSet<SessionId>),
     /// Only for a member whose build supports [`holdfast_machines::MachineVersion::FINDINGS`].
     Findings,
+    /// Needs [`holdfast_machines::MachineVersion::JOBS`].
+    Find {
+        queue: QueueId,
+        request: Box<FindRequest>,
+    },
 }
 
 impl ReportQuery {
@@ -133,6 +139,11 @@ impl Codec for ReportQuery {
                 sessions.encode(out);
             }
             Self::Findings => out.u8(150),
+            Self::Find { queue, request } => {
+                out.u8(151);
+                queue.encode(out);
+                request.encode(out);
+            }
             Self::Clients => out.u8(3),
             Self::Uses => out.u8(4),
             Self::Member => out.u8(5),
@@ -172,6 +183,7 @@ impl Codec for ReportQuery {
             140 => Ok(Self::Inspect { queue: Codec::decode(input)?, what: Codec::decode(input)? }),
             141 => Ok(Self::Sessions(Codec::decode(input)?)),
             150 => Ok(Self::Findings),
+            151 => Ok(Self::Find { queue: Codec::decode(input)?, request: Codec::decode(input)? }),
             3 => Ok(Self::Clients),
             4 => Ok(Self::Uses),
             5 => Ok(Self::Member),
@@ -257,6 +269,12 @@ fields! {
         queues, clients, exchanges, history, uses, members, risks, repairs, messages, paths, reach;
         details, memory_usage, logins, findings, inspection, sessions
     }
+    FindRequest { selection, from, shown, counts_all }
+    FoundMessage { message, is_unacked, age_ms }
+    FoundPage { examined, matched, unacked, body_bytes, messages, next }
+    JobReport { summary, marked, taken, wait }
+    UnfinishedJob { id, state }
+    RateLimitedDelivery { per_second, first_expiry_ms }
     LoginReport { clients, http }
     LoginCounts { accepted, refused }
     SessionReport { member, peer, user, own_name }
@@ -305,7 +323,10 @@ pub(crate) struct PartDetails {
 
 fields! {
     PartDetails { usages, single_active, counters, links, readers }
-    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag, stream, lags_ms; paused_for_ms, memory_bytes }
+    QueueUsage {
+        capacity_millionths, head_timestamp, single_active_tag, exclusive_tag, stream, lags_ms;
+        paused_for_ms, memory_bytes, delivery_rate, job
+    }
     ReaderCounts { consumers, delivered, redelivered, acknowledged }
     ReaderPosition { activity, offset, lag }
     StreamDiskUsage { streams, without_limit, bytes, unbounded_bytes, claimed_bytes, volume_bytes }
@@ -346,6 +367,24 @@ impl Codec for ConsumerActivity {
 }
 
 impl ReportPart {
+    /// Whether it has a queue with something that exists only from [`holdfast_machines::MachineVersion::JOBS`] on.
+    pub(crate) fn has_jobs_or_rates(&self) -> bool {
+        self.details.usages.iter().any(|(_, usage)| usage.delivery_rate.is_some() || usage.job.is_some())
+    }
+
+    pub(crate) fn encode_with_jobs(&self, out: &mut Writer) {
+        self.encode_with_resources(out);
+        self.details.usages.iter().for_each(|(_, usage)| (usage.delivery_rate, usage.job).encode(out));
+    }
+
+    pub(crate) fn decode_with_jobs(input: &mut Reader) -> Result<Self, DecodeError> {
+        let mut part = Self::decode_with_resources(input)?;
+        for (_, usage) in &mut part.details.usages {
+            (usage.delivery_rate, usage.job) = Codec::decode(input)?;
+        }
+        Ok(part)
+    }
+
     /// Whether it has something that exists only from [`holdfast_machines::MachineVersion::RESOURCE_REPORTS`] on.
     pub(crate) fn has_resources(&self) -> bool {
         self.details.counters.is_some_and(|counters| counters.resources.is_some())

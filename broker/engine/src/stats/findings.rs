@@ -20,6 +20,8 @@ pub enum FindingKind {
     QueueLeak,
     MemberUnreachable,
     QueuePaused,
+    QueueRateLimited,
+    JobPaused,
     DeadLettersWaiting,
     MessagesDropped,
     Unroutable,
@@ -39,7 +41,7 @@ pub enum FindingKind {
 
 impl FindingKind {
     /// In the order of the variants, which is that of lists. Each name is a heading of docs/findings.md.
-    pub const NAMES: [&str; 31] = [
+    pub const NAMES: [&str; 33] = [
         "quorum-lost",
         "no-leader",
         "disk-filling",
@@ -56,6 +58,8 @@ impl FindingKind {
         "queue-leak",
         "member-unreachable",
         "queue-paused",
+        "queue-rate-limited",
+        "job-paused",
         "dead-letters-waiting",
         "messages-dropped",
         "unroutable",

@@ -14,6 +14,7 @@ mod client_memory_usage;
 mod client_report_types;
 mod findings;
 mod hold_reason;
+mod jobs_and_searches;
 mod member_stats_types;
 mod message_flow_types;
 mod per_protocol;
@@ -35,6 +36,9 @@ pub use hold_reason::HoldReason;
 pub use holdfast_admin_types::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver, HandOverStage, NamedQueues,
     Promotion, Superseded,
+};
+pub use jobs_and_searches::{
+    FindRequest, FoundMessage, FoundPage, JobReport, JobWait, RateLimitedDelivery, UnfinishedJob,
 };
 pub use member_stats_types::{LoginCounts, LoginReport, MemberStats, RepairReport, ZoneRisk};
 pub use message_flow_types::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};

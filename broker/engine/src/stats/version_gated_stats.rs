@@ -28,6 +28,8 @@ pub struct QueueUsage {
     pub lags_ms: Vec<u64>,
     /// For how long the queue's deliveries have been paused.
     pub paused_for_ms: Option<u64>,
+    pub delivery_rate: Option<super::RateLimitedDelivery>,
+    pub job: Option<super::UnfinishedJob>,
     /// See [`holdfast_machines::queue::QueueMachine::memory_bytes`].
     pub memory_bytes: Option<u64>,
 }

@@ -39,6 +39,7 @@ mod from_archive;
 mod full_disks;
 mod global_parameters;
 mod isolation;
+mod jobs;
 mod kafka;
 mod kafka_applications;
 mod kafka_limits;

@@ -43,7 +43,7 @@ enum Way {
 
 /// A client that reads as fast as it can.
 enum Reader {
-    Amqp(Client),
+    Amqp(Box<Client>),
     Kafka { client: KafkaClient, offset: i64 },
 }
 
@@ -72,7 +72,7 @@ impl Reader {
         let mut client = cluster.client(at);
         client.qos(cluster, prefetch);
         client.send(cluster, 1, method);
-        Self::Amqp(client)
+        Self::Amqp(Box::new(client))
     }
 
     /// Returns how many messages have arrived, and asks for more.

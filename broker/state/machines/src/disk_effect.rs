@@ -12,7 +12,8 @@ use crate::queue::{ConsumerGroupChange, ConsumerRules, QueueCommand};
 pub enum DiskEffect {
     /// Stores new content of this size.
     Adds(u64),
-    /// Stores content of this size that is freed elsewhere afterwards: a dead letter, or a part of the same log.
+    /// Stores content of this size that is freed elsewhere afterwards: a dead letter, a job's message, or a part of
+    /// the same log.
     Moves(u64),
     /// Creates a broker object, which stays until somebody deletes it.
     Defines,
@@ -74,6 +75,7 @@ impl QueueCommand {
             }
             Self::TakeDeadLetter { message, .. }
             | Self::OfferDeadLetter { message, .. }
+            | Self::StoreForJob { message, .. }
             | Self::Survivor { message, .. } => Moves(DiskEffect::bytes_of(message)),
             Self::Pack { pack, .. } | Self::Compact { pack, .. } => Moves(pack.contents.len() as u64),
             Self::SubscribeWith { rules, .. } if rules.content_bytes() > 0 => Adds(rules.content_bytes()),
@@ -111,6 +113,8 @@ impl QueueCommand {
             | Self::BootEnded { .. }
             | Self::GroupMessages { .. }
             | Self::SetPaused { .. }
+            | Self::ResumeAtRate { .. }
+            | Self::Job { .. }
             | Self::Configure { .. }
             | Self::ConfigureStream { .. }
             | Self::RaiseVersion { .. }

@@ -114,6 +114,8 @@ pub enum RestoreStep {
     CompleteStreamFrom { target: RestoreTarget, outline: StreamOutline, origin: StreamOrigin, gap: Option<u64> },
     /// Pauses the deliveries of a queue that is not complete yet.
     Pause { target: RestoreTarget },
+    /// Gives such a queue a delivery rate. Needs [`crate::MachineVersion::JOBS`].
+    DeliveryRate { target: RestoreTarget, per_second: u32 },
     /// As `Messages`, if some of them were in transit as dead letters. `letters` has these by their messages' numbers.
     MessagesInTransit {
         target: RestoreTarget,
@@ -152,6 +154,7 @@ codec_enum!(RestoreStep, "restore step" {
     18 => Receipts { target, source, numbers },
     19 => CompleteStreamFrom { target, outline, origin, gap },
     20 => Acls { target, user, acls },
+    21 => DeliveryRate { target, per_second },
 });
 
 /// Format version, the first byte of each encoded step. Other versions are refused.

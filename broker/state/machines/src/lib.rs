@@ -10,6 +10,7 @@ pub mod field_table;
 pub mod ids;
 pub mod in_place_restore_types;
 pub mod invariant;
+mod last_death;
 pub mod machine;
 pub mod meta;
 #[cfg(feature = "mutants")]
@@ -26,6 +27,7 @@ pub mod time;
 mod version;
 
 pub use disk_effect::DiskEffect;
+pub use last_death::LastDeath;
 pub use machine::{AnyEffect, AnyMachine, ApplyMeta, Machine};
 pub use router::murmur2;
 pub use router::{Candidate, Effort, Publication, RouteError, Router, Verdicts};

@@ -103,6 +103,16 @@ pub enum Mutant {
     SearchNotTakenOver,
     /// The drain of a consumer with a selector ends before the queue was searched.
     DrainedBeforeSearch,
+    /// A queue delivers faster than its delivery rate.
+    RateIgnored,
+    /// A target stores the messages of a round that it has closed.
+    ClosedRoundStores,
+    /// A job removes all messages of a round, also those that its target has refused.
+    UnstoredMessagesRemoved,
+    /// A message that a job has marked returns to its place.
+    MarkedMessageReturns,
+    /// A job that is cancelled does not wait for its open round.
+    CancelledWithOpenRound,
     /// A returned message is delivered again immediately, although the queue has a pause before that
     /// (`x-delayed-retry-min`).
     RetriedAtOnce,

@@ -220,6 +220,8 @@ impl MachineVersion {
     /// Members report their findings, and coordinators tell all replicas of a partition when its groups committed.
     /// Adds [`crate::queue::Outcome::Decline`].
     pub const FINDINGS: MachineVersion = MachineVersion(14);
+    /// Adds jobs, searches for messages, parked queues and delivery rates.
+    pub const JOBS: MachineVersion = MachineVersion(14);
     /// Limits may have a rate of bytes read and one of new producers, and Kafka's requests may set quotas.
     pub const CLIENT_QUOTAS: MachineVersion = MachineVersion(14);
     /// Adds [`crate::meta::MetaCommand::PutUserAndDisconnect`].

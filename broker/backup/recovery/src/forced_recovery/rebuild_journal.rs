@@ -115,6 +115,7 @@ impl Part<'_> {
             }
             AnyMachine::Queue(machine) => {
                 let incarnation = group.next_incarnation(self.nonce).counter;
+                machine.abort_jobs();
                 *machine = std::mem::take(machine).in_incarnation(incarnation).among_incarnations(&self.incarnations);
             }
         }

@@ -202,6 +202,9 @@ impl<T: FileSystem> Builder<'_, T> {
             AnyMachine::Meta(_) => self.rebootstrap(&mut copy)?,
             AnyMachine::Queue(machine) => {
                 machine.forget_gateways();
+                if !self.manifest.missing.is_empty() {
+                    machine.abort_jobs();
+                }
                 machine.forget_mqtt_publishers();
                 machine.mark_transactions_uncertain();
                 // The original may have gone on after the backup, and given the next offsets to other messages. A

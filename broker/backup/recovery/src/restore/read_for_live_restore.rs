@@ -41,6 +41,8 @@ pub struct OpenQueue<R> {
     /// See [`QueueMachine::dead_letter_receipts`].
     pub receipts: BTreeMap<RaftGroupId, Vec<u64>>,
     is_paused: bool,
+    /// Messages a second.
+    pub delivery_rate: Option<u32>,
     places: BTreeMap<u64, Location>,
     reader: R,
     /// The entry that was read last. Messages that were published together are in one entry.
@@ -150,7 +152,16 @@ impl<R: EntryReader> OpenQueue<R> {
     pub fn archived(group: Option<&mut ArchivedGroup>, queue: QueueId, reader: R) -> Self {
         let Some(ArchivedGroup { machine, places }) = group else {
             let (messages, dead_letters, receipts, places) = Default::default();
-            return Self { messages, dead_letters, receipts, is_paused: false, places, reader, last: None };
+            return Self {
+                messages,
+                dead_letters,
+                receipts,
+                is_paused: false,
+                delivery_rate: None,
+                places,
+                reader,
+                last: None,
+            };
         };
         machine.forget_gateways();
         Self::new(machine, queue, places.clone(), reader)
@@ -164,6 +175,7 @@ impl<R: EntryReader> OpenQueue<R> {
             dead_letters: machine.dead_letters_to_restore(queue),
             receipts: machine.dead_letter_receipts(queue),
             is_paused,
+            delivery_rate: machine.delivery_rate(queue).map(|rate| rate.per_second),
             places,
             reader,
             last: None,

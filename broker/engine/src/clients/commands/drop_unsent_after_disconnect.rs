@@ -56,6 +56,7 @@ fn is_tracked_in_vain(tracked: &Tracked, last_sent: Instant, is_over: impl Fn(&C
         // their end.
         Tracked::End { conn, opened } => is_over(conn) && *opened > last_sent,
         Tracked::Kafka(_)
+        | Tracked::Job(_)
         | Tracked::Settle { .. }
         | Tracked::DeadLetter { .. }
         | Tracked::HandedOver { .. }

@@ -6,13 +6,14 @@
 use std::collections::BTreeSet;
 
 use holdfast_machines::codec::Message;
-use holdfast_machines::ids::{MemberId, RaftGroupId};
+use holdfast_machines::ids::{MemberId, QueueId, RaftGroupId};
 use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueReply};
 
 use crate::amqp::reply_address::ReplyAddress;
 use crate::clients::Clients;
 use crate::clients::commands::min_in_sync_replicas::copies_that_count;
 use crate::clients::connections::ClientChannel;
+use crate::clients::connections::flow_control::is_full_transient;
 use crate::clients::consumers::{ConsumerAddress, IncomingDelivery, link_credit};
 use crate::cluster::Cluster;
 use crate::cluster::network::loopback::ToSelf;
@@ -20,7 +21,7 @@ use crate::cluster::network::peer_message::GatewayEffect;
 use crate::cluster::queue_command_trait::Gateway;
 use crate::command_waiters::{Tracked, TrackedRequest, Waiter};
 use crate::cx::Cx;
-use crate::peer_protocol::raft_group_ids::incarnation_of_term;
+use crate::peer_protocol::raft_group_ids::{group_of, incarnation_of_term};
 
 impl Clients {
     /// Calls [`Clients::check_barriers`] for each connection that had a publish or a settlement end in this round.
@@ -55,6 +56,7 @@ impl Clients {
                     QueueReply::Got { .. }
                     | QueueReply::Taken
                     | QueueReply::HadIt
+                    | QueueReply::Job { .. }
                     | QueueReply::ProducedAt { .. }
                     | QueueReply::Full
                     | QueueReply::Produced { .. },
@@ -126,6 +128,7 @@ impl Clients {
             | QueueEffect::QueueUnknown { .. }
             | QueueEffect::DeadLetters { .. }
             | QueueEffect::AssignmentDue { .. }
+            | QueueEffect::JobDue { .. }
             | QueueEffect::PackDue { .. }
             | QueueEffect::Deadline { .. } => {}
         }
@@ -136,7 +139,7 @@ impl Clients {
             Tracked::Publish { conn, channel, seq, size, .. } => {
                 self.connections.publish_ended(conn, channel, seq, size, cx)
             }
-            Tracked::DeadLetter { .. } | Tracked::HandedOver { .. } | Tracked::Kafka(_) => {
+            Tracked::DeadLetter { .. } | Tracked::HandedOver { .. } | Tracked::Kafka(_) | Tracked::Job(_) => {
                 cluster.network.send_to_self(ToSelf::Stored(tracked));
             }
             Tracked::Trace { size } => self.commands.traces_bytes = self.commands.traces_bytes.saturating_sub(size),
@@ -263,6 +266,11 @@ impl Gateway for Clients {
         cluster: &mut Cluster,
     ) {
         self.commands.track_request(group, command, size, awaited, copies, cluster);
+    }
+
+    fn holds_back_messages_for(&self, queue: QueueId, cluster: &Cluster, cx: &Cx) -> bool {
+        let group = cluster.metadata().and_then(|meta| group_of(meta, queue));
+        self.publishers.is_queue_closed(queue, cluster, cx) || group.is_some_and(|it| is_full_transient(it, cluster))
     }
 
     fn withdraw_dead_letters(&mut self, from: RaftGroupId) {

@@ -72,6 +72,10 @@ impl Publishers {
         self.closures.0.get(vhost).is_some_and(|(order, until)| order.all && cx.now < *until)
     }
 
+    pub(crate) fn is_queue_closed(&self, queue: QueueId, cluster: &Cluster, cx: &Cx) -> bool {
+        self.closures.closed(queue, cluster, cx.now).is_some()
+    }
+
     /// Why a publish is rejected, if one of its queues is closed.
     pub(crate) fn closed_target(&self, targets: &[PublishTarget], cluster: &Cluster, cx: &Cx) -> Option<String> {
         if self.closures.0.is_empty() {

@@ -584,6 +584,11 @@ impl Codec for PeerMessage {
                 is_last.encode(out);
                 part.findings.encode(out);
             }),
+            Self::DetailedReport { number, is_last, part } if part.has_jobs_or_rates() => tagged(out, 160, |out| {
+                number.encode(out);
+                is_last.encode(out);
+                part.encode_with_jobs(out);
+            }),
             Self::DetailedReport { number, is_last, part } if part.has_resources() => tagged(out, 134, |out| {
                 number.encode(out);
                 is_last.encode(out);
@@ -737,6 +742,11 @@ impl Codec for PeerMessage {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,
                 part: Box::new(ReportPart { logins: Codec::decode(input)?, ..ReportPart::default() }),
+            },
+            160 => Self::DetailedReport {
+                number: Codec::decode(input)?,
+                is_last: Codec::decode(input)?,
+                part: Box::new(ReportPart::decode_with_jobs(input)?),
             },
             134 => Self::DetailedReport {
                 number: Codec::decode(input)?,

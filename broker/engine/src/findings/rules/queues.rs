@@ -1,11 +1,11 @@
 //! The rules for queues.
 
 use holdfast_machines::ids::{MessageRef, SessionId};
-use holdfast_machines::queue::{DeathReason, DropCounts, ReturnStreak};
+use holdfast_machines::queue::{DeathReason, DropCounts, PauseReason, ReturnStreak};
 
 use super::exceeds;
 use crate::findings::collector::{Collector, Details, Object};
-use crate::findings::next_steps::rabbitmqctl;
+use crate::findings::next_steps::{park_message, rabbitmqctl};
 use crate::findings::settings::Limit;
 use crate::findings::trend::{Filling, Trend};
 use crate::findings::wording::{counted, duration, list, number, per_second, waiting};
@@ -28,6 +28,9 @@ pub(in crate::findings) struct QueueStats<'a> {
     pub acknowledged: Trend,
     pub oldest_s: u64,
     pub paused_s: Option<u64>,
+    /// The delivery rate that it was given, in messages a second.
+    pub rate_limit: Option<u32>,
+    pub job_paused_by: Option<PauseReason>,
     /// Of its length limits, the one that is used most.
     pub limit: Option<LengthLimit>,
     pub holds_dead_letters: bool,
@@ -90,6 +93,7 @@ pub(super) fn judge(queue: &QueueStats<'_>, out: &mut Collector<'_>) {
     judge_returns(queue, out);
     judge_drops(queue, out);
     judge_idle_consumer(queue, out);
+    judge_job(queue, out);
     let is_full = judge_limit(queue, out);
     let is_explained = judge_waiting_messages(queue, is_full, out);
     judge_backlog(queue, is_full || is_explained, out);
@@ -106,15 +110,9 @@ fn judge_returns(queue: &QueueStats<'_>, out: &mut Collector<'_>) {
     let severity = if returns.count >= 10 || blocks_queue { Warning } else { Notice };
     let Object { vhost, name, .. } = queue.object;
     out.add(Kind::RedeliveryLoop, severity, queue.object, || Details {
-        summary: format!(
-            "has delivered one message {} times in {}; its id begins with {:012x}{:08x}",
-            number(returns.count),
-            duration(returns.lasted_s),
-            returns.message.index,
-            returns.message.sub
-        ),
-        advice: "Pause the queue, move or delete that message, and resume. A delivery limit prevents this.".into(),
-        next_step: rabbitmqctl("pause_queue", Some(vhost), &[name]),
+        summary: format!("has delivered one message {} times in {}", number(returns.count), duration(returns.lasted_s)),
+        advice: "Park that message, and unpark it once its consumer is fixed. A delivery limit prevents this.".into(),
+        next_step: park_message(vhost, name, returns.message),
         figures: vec![("deliveries", returns.count), ("messages_ready", queue.ready)],
         consumer: Some(returns.by),
         ..Details::default()
@@ -163,6 +161,18 @@ fn judge_idle_consumer(queue: &QueueStats<'_>, out: &mut Collector<'_>) {
     });
 }
 
+fn judge_job(queue: &QueueStats<'_>, out: &mut Collector<'_>) {
+    let Some(reason) = queue.job_paused_by else { return };
+    let Object { vhost, name, .. } = queue.object;
+    out.add(Kind::JobPaused, Notice, queue.object, || Details {
+        summary: format!("has a job that is paused, since {}", reason.text()),
+        advice: "Resume it or cancel it. Until then, nobody gets the messages that it has taken.".into(),
+        next_step: rabbitmqctl("list_jobs", Some(vhost), &[name]),
+        figures: vec![("messages_ready", queue.ready)],
+        ..Details::default()
+    });
+}
+
 /// Returns whether the queue rejects publishes.
 fn judge_limit(queue: &QueueStats<'_>, out: &mut Collector<'_>) -> bool {
     let Some(LengthLimit { name, filling, is_reached, rejects, is_argument }) = queue.limit else { return false };
@@ -203,6 +213,14 @@ fn judge_waiting_messages(queue: &QueueStats<'_>, is_full: bool, out: &mut Colle
             figures: vec![("paused_seconds", paused_s), ("messages_ready", queue.ready)],
             ..Details::default()
         });
+    } else if let Some(rate) = queue.rate_limit {
+        out.add(Kind::QueueRateLimited, Notice, queue.object, || Details {
+            summary: format!("delivers at most {}; {}", per_second(rate.into()), waiting(queue.ready)),
+            advice: "Remove the rate when its consumers can take more.".into(),
+            next_step: rabbitmqctl("resume_queue", Some(vhost), &[name]),
+            figures: vec![("messages_ready", queue.ready), ("rate", rate.into())],
+            ..Details::default()
+        });
     } else if queue.dead_letters_waiting > queue.ready && (is_full || is_still) {
         out.add(Kind::DeadLettersWaiting, Notice, queue.object, || Details {
             summary: format!("has {} waiting", counted(queue.dead_letters_waiting, "dead letter")),
@@ -215,8 +233,8 @@ fn judge_waiting_messages(queue: &QueueStats<'_>, is_full: bool, out: &mut Colle
         // With consumers, it is a work queue to which retries come back.
         out.add(Kind::DeadLetters, Notice, queue.object, || Details {
             summary: format!("holds {}", counted(queue.ready, "dead letter")),
-            advice: "Find the cause, then retry them.".into(),
-            next_step: list_backlogs(vhost),
+            advice: "Find the cause, then send them back with retry_messages.".into(),
+            next_step: rabbitmqctl("find_messages", Some(vhost), &[name]),
             figures: vec![("dead_letters", queue.ready)],
             ..Details::default()
         });

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_kafka::groups::Joiner;
 use holdfast_machines::meta::Limits;
-use holdfast_machines::queue::{DeathReason, DropCounts, Overtaken};
+use holdfast_machines::queue::{DeathReason, DropCounts, Overtaken, PauseReason};
 
 use super::clients::{ClientStats, ExchangeStats, Reading};
 use super::members::{AlarmStats, OutageStats};
@@ -96,6 +96,8 @@ fn incidents_are_named_and_healthy_habits_do_not_alert() {
     let reading = Reading { bytes_per_s: 90 * MIB, messages_per_s: 9e4, others_per_s: 2e3, published_per_s: 2e3, ..Reading::default() };
     let (fan_out, batch) = ([backlog("stuck", 400, 3), backlog("consumed", 1, 0)], [backlog("batch", 400, 10)]);
     let bounded = [Backlog { headroom: 50 * MIB, ..backlog("topic", 400, 3) }];
+    let beside_bounded = |mib| [Backlog { headroom: 200 * MIB, ..backlog("topic", 400, 3) }, backlog("q", mib, 1)];
+    let (small_beside, large_beside) = (beside_bounded(100), beside_bounded(500));
     let full = [backlog("old", 800, 0), Backlog { was_named: true, ..backlog("culprit", 100, 0) }, backlog("small", 100, 0)];
     let (spread, little) = (["a", "b", "c", "d", "e"].map(|name| backlog(name, 100, 1)), [backlog("q", 5, 0)]);
     let joiner = Joiner::default();
@@ -114,6 +116,8 @@ fn incidents_are_named_and_healthy_habits_do_not_alert() {
         ("a length limit is near", queue(|it| it.limit = Some(limit)), "warning queue-filling q"),
         ("a ring buffer fills", queue(|it| it.limit = Some(LengthLimit { rejects: false, ..limit })), "notice queue-filling q"),
         ("a full queue", queue(|it| it.limit = Some(LengthLimit { is_reached: true, ..limit })), "warning queue-full q"),
+        ("a delivery rate explains old messages", queue(|it| (it.rate_limit, it.oldest_s) = (Some(100), 700)), "notice queue-rate-limited q"),
+        ("a job has lost its target", queue(|it| it.job_paused_by = Some(PauseReason::TargetGone)), "notice job-paused q"),
         ("a pause explains old messages", queue(|it| (it.paused_s, it.oldest_s) = (Some(700), 700)), "notice queue-paused q"),
         ("dead letters have no target", queue(|it| it.dead_letters_waiting = 2_000), "notice dead-letters-waiting q"),
         ("a dead-letter queue", queue(|it| (it.holds_dead_letters, it.consumers) = (true, 0)), "notice dead-letters q"),
@@ -125,6 +129,8 @@ fn incidents_are_named_and_healthy_habits_do_not_alert() {
         ("one queue of a fan-out fills the volume", volume(600, &fan_out), "warning disk-filling stuck"),
         ("a nightly batch on a large volume", volume(20_000, &batch), ""),
         ("retention ends the growth in time", volume(600, &bounded), ""),
+        ("a small backlog beside a topic that nears its retention", volume(600, &small_beside), "notice disk-filling q"),
+        ("a large one takes what that topic leaves", volume(600, &large_beside), "warning disk-filling q"),
         ("the alarm has begun", volume(0, &full), "critical disk-filling old, critical disk-filling culprit"),
         ("a restart has ended the alarm", volume(50, &full[..1]), "warning disk-filling old"),
         ("many queues of one tenant", volume(500, &spread), "warning disk-filling /"),

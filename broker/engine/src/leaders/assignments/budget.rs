@@ -8,25 +8,25 @@ const PERIOD_STEPS: usize = 4 * TURN_STEPS;
 const PERIOD: Duration = Duration::from_millis(4);
 
 #[derive(Default)]
-pub(super) struct SearchBudget {
+pub(in crate::leaders) struct SearchBudget {
     since: Instant,
     spent: usize,
 }
 
 impl SearchBudget {
     /// One message may cost more than a period has. The pause is longer then.
-    pub(super) fn refills_at(&self) -> Instant {
+    pub(in crate::leaders) fn refills_at(&self) -> Instant {
         self.since + PERIOD * (self.spent / PERIOD_STEPS).max(1) as u32
     }
 
-    pub(super) fn has_steps(&mut self, now: Instant) -> bool {
+    pub(in crate::leaders) fn has_steps(&mut self, now: Instant) -> bool {
         if now >= self.refills_at() {
             *self = Self { since: now, spent: 0 };
         }
         self.spent < PERIOD_STEPS
     }
 
-    pub(super) fn spend(&mut self, steps: usize) {
+    pub(in crate::leaders) fn spend(&mut self, steps: usize) {
         self.spent += steps;
     }
 }

@@ -56,7 +56,8 @@ pub(crate) struct Searches {
     reading: VecDeque<UnreadMessages>,
     /// See [`Searches::admit_page`].
     pages: VecDeque<QueueEffect>,
-    budget: SearchBudget,
+    /// Jobs share it.
+    pub(super) budget: SearchBudget,
     cache: PropertyCache,
 }
 

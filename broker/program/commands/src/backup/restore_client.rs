@@ -179,6 +179,8 @@ impl RestoreClient {
     ) -> Result<(), Failure> {
         if queue.is_paused() {
             self.pause(target).await?;
+        } else if let Some(per_second) = queue.delivery_rate {
+            self.limit_deliveries(target, per_second).await?;
         }
         self.send_receipts(target, &queue.receipts).await?;
         let (total, keeps_in_transit) = (queue.len(), !self.sources.is_empty());
@@ -201,6 +203,17 @@ impl RestoreClient {
             eprintln!("{what} is restored without its pause, since not all members run this release: pause it again");
         } else if self.later_step(RestoreStep::Pause { target: target.clone() }).await?.complete != Some(true) {
             eprintln!("{what} is paused, as its original was");
+        }
+        Ok(())
+    }
+
+    async fn limit_deliveries(&mut self, target: &RestoreTarget, per_second: u32) -> Result<(), Failure> {
+        let what = format!("queue '{}' in vhost '{}'", target.name, target.vhost);
+        let step = RestoreStep::DeliveryRate { target: target.clone(), per_second };
+        if self.machine_version().await? < MachineVersion::JOBS {
+            eprintln!("{what} is restored without its delivery rate, since not all members run this release");
+        } else if self.later_step(step).await?.complete != Some(true) {
+            eprintln!("{what} delivers at most {per_second} messages a second, as its original did");
         }
         Ok(())
     }

@@ -528,6 +528,11 @@ impl Snapshot {
             ("holdfast_delivery_backlog_bytes", "Bytes of deliveries that clients have not read yet", e.backlog_bytes),
             ("holdfast_queues_paused", "Queues led by this member whose deliveries are paused", e.queues_paused),
             (
+                "holdfast_queues_rate_limited",
+                "Queues led by this member that have a delivery rate",
+                e.queues_rate_limited,
+            ),
+            (
                 "holdfast_transient_bytes",
                 "Bytes of messages and commands held for transient queues on this member",
                 e.transient_bytes,

@@ -96,6 +96,7 @@ const KINDS: &[Kind] = &[
     gauge(METRICS, "queue_head_message_timestamp", |it| count(it.usage.head_timestamp??)),
     gauge(METRICS, "queue_oldest_message_age_seconds", oldest_age_s),
     gauge(COARSE, "queue_paused_seconds", |it| count(it.usage.paused_for_ms? / 1000)),
+    gauge(COARSE, "queue_delivery_rate_limit", |it| count(it.usage.delivery_rate?.per_second.into())),
     counter(RATES, "queue_messages_published", |it| count(it.stats.published.total)),
     of_readers(counter(RATES, "queue_messages_delivered", |it| count(it.stats.delivered.total))),
     of_readers(counter(RATES, "queue_messages_redelivered", |it| count(it.stats.redelivered.total))),

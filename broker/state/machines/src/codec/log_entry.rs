@@ -151,6 +151,8 @@ impl Batch<QueueCommand> {
             | QueueCommand::AppendLost { message, .. }
             | QueueCommand::OfferDeadLetter { message, .. }
             | QueueCommand::TakeDeadLetter { message, .. } => 160 + of(message),
+            QueueCommand::StoreForJob { message, .. } => 56 + of(message),
+            QueueCommand::Job { command, .. } => command.estimated_bytes(),
             QueueCommand::RestoreReceipts { numbers, .. } => 64 + 8 * numbers.len(),
             QueueCommand::Settle { spans, .. } => 64 + 16 * spans.len(),
             _ => 64,
@@ -360,6 +362,7 @@ pub fn message_at(payload: &Bytes, sub: u32) -> Result<Message, DecodeError> {
         QueueCommand::Publish { message, .. }
         | QueueCommand::Offer { message, .. }
         | QueueCommand::OfferMoved { message, .. }
+        | QueueCommand::StoreForJob { message, .. }
         | QueueCommand::Forward { message, .. }
         | QueueCommand::PublishOnce { message, .. }
         | QueueCommand::Restore { message, .. }

@@ -98,6 +98,7 @@ pub use topology::internal_queues::{
 pub use topology::memory_accounting::Cost;
 pub use topology::memory_budget::{ChargedCommand, TopologyBudget};
 pub use topology::message_tracing::TRACE_EXCHANGE;
+pub use topology::parked_queues::{parked_queue_arguments, parked_queue_name};
 pub use topology::queue_types::{Capabilities, QueueType, UnknownDefaultType};
 pub use topology::queues::{ArgumentType, queue_settings};
 pub use topology::refuse_publishes_before_delete::ClosedQueues;

@@ -124,8 +124,8 @@ pub enum QueueCommand {
     /// Gives a queue message groups, unless it has them. The group's leader proposes it, without a command number, in
     /// the batch that creates the queue. Needs [`MachineVersion::MESSAGE_GROUPS`].
     GroupMessages { queue: QueueId, grouping: Grouping },
-    /// Request. Pauses or resumes deliveries. The reply is `Stats`. This command and the next three need
-    /// [`MachineVersion::MESSAGE_OPERATIONS`].
+    /// Request. Pauses or resumes deliveries, and ends a delivery rate. The reply is `Stats`. This command and the next
+    /// three need [`MachineVersion::MESSAGE_OPERATIONS`].
     SetPaused { queue: QueueId, is_paused: bool },
     /// Request. As `Get`, to move or delete the message. Neither a pause nor its message group holds it back.
     GetToMove { queue: QueueId, consumer: ConsumerId },
@@ -133,6 +133,13 @@ pub enum QueueCommand {
     SubscribeToMove { queue: QueueId, consumer: ConsumerId, tag: Bytes, prefetch: u32, credit_to: u64 },
     /// Request. Changes nothing, but the page has all that was confirmed before. The reply is `Page`.
     Browse { wanted: WantedPage },
+    /// Request. Resumes deliveries, but at most this many a second. The reply is `Stats`. This command and the next two
+    /// need [`MachineVersion::JOBS`].
+    ResumeAtRate { queue: QueueId, per_second: u32 },
+    /// The reply to its requests is `Job`.
+    Job { queue: QueueId, command: Box<super::JobCommand> },
+    /// Stores a message that a job moves, if it is the next one of its round and fits. `position` counts from 0.
+    StoreForJob { queue: QueueId, round: super::RoundId, position: u32, message: Message },
     /// Request. From [`MachineVersion::MQTT`] on.
     Mqtt { queue: QueueId, request: MqttRequest },
     /// As `Publish`, or with `is_request` as `Offer`, unless the queue has had the message of this QoS 2 exchange. From
@@ -385,6 +392,9 @@ codec_enum!(QueueCommand, "queue command" {
     123 => SubscribeToMove { queue, consumer, tag, prefetch, credit_to },
     124 => Browse { wanted },
     125 => OfferMoved { queue, message },
+    150 => ResumeAtRate { queue, per_second },
+    151 => Job { queue, command },
+    152 => StoreForJob { queue, round, position, message },
     10 => Purge { queue },
     35 => PurgeWithDeadLetters { queue },
     11 => Stat { queue },
@@ -461,6 +471,9 @@ impl QueueCommand {
             | QueueCommand::Get { queue, .. }
             | QueueCommand::GroupMessages { queue, .. }
             | QueueCommand::SetPaused { queue, .. }
+            | QueueCommand::ResumeAtRate { queue, .. }
+            | QueueCommand::Job { queue, .. }
+            | QueueCommand::StoreForJob { queue, .. }
             | QueueCommand::GetToMove { queue, .. }
             | QueueCommand::SubscribeToMove { queue, .. }
             | QueueCommand::Browse { wanted: WantedPage { queue, .. } }

@@ -15,6 +15,7 @@ pub(super) fn depends_on_queue_state(command: &QueueCommand) -> bool {
         QueueCommand::Get { .. }
         | QueueCommand::GetToMove { .. }
         | QueueCommand::Assign { .. }
+        | QueueCommand::Job { .. }
         | QueueCommand::Purge { .. }
         | QueueCommand::PurgeWithDeadLetters { .. }
         | QueueCommand::Trim { .. }
@@ -38,6 +39,7 @@ impl QueueMachine {
     /// queues deliver again when the recovered member starts, because it restores the machine from a snapshot.
     pub fn continue_after_loss(&mut self) {
         self.sequences.take_gaps();
+        self.abort_jobs();
         self.streams_mut().for_each(|(_, stream)| stream.skip_offsets());
         if !std::mem::replace(&mut self.has_gap, true) {
             self.dead_letters.skip_numbers();
@@ -83,6 +85,7 @@ impl QueueMachine {
 
     /// Streams lose only whole entries.
     pub(super) fn remove_messages(&mut self, is_lost: &dyn Fn(MessageRef) -> bool) -> BTreeMap<QueueId, u64> {
+        self.abort_jobs();
         let is_lost_entry = |index| is_lost(MessageRef { index, sub: 0 });
         let mut lost: BTreeMap<QueueId, u64> = BTreeMap::new();
         let mut gone = Vec::new();

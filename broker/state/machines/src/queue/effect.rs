@@ -97,6 +97,8 @@ pub enum QueueEffect {
     PackDue { queue: QueueId },
     /// A queue that needs assignments has changed. The group's leader searches it ([`super::Planner`]).
     AssignmentDue { queue: QueueId },
+    /// A queue with an unfinished job has changed, or its job has ended. The group's leader takes the next step.
+    JobDue { queue: QueueId },
     /// Ends [`QueueReply::Searching`], with the fields of [`QueueReply::Drained`]. `state_enter` repeats it.
     DrainEnded { consumer: ConsumerId, ticket: u64, last: u64, is_final: bool },
 }
@@ -117,6 +119,7 @@ codec_enum!(QueueEffect, "queue effect" {
     13 => PackDue { queue },
     40 => AssignmentDue { queue },
     41 => DrainEnded { consumer, ticket, last, is_final },
+    42 => JobDue { queue },
 });
 
 impl QueueEffect {
@@ -137,6 +140,7 @@ impl QueueEffect {
             | QueueEffect::DeadLetters { .. }
             | QueueEffect::PackDue { .. }
             | QueueEffect::AssignmentDue { .. }
+            | QueueEffect::JobDue { .. }
             | QueueEffect::Deadline { .. } => None,
         }
     }
@@ -223,6 +227,8 @@ pub enum QueueReply {
     PacketIds { open: Vec<PacketId> },
     /// To `Mqtt`: the leader sends what this search finds.
     Retained { search: Box<Search> },
+    /// To `Job`.
+    Job { reply: Box<super::JobReply> },
     /// To `Browse`: the leader sends these messages.
     Page { wanted: super::WantedPage },
     /// To `Subscribe`. Deliveries follow.
@@ -348,6 +354,7 @@ codec_enum!(QueueReply, "queue reply" {
     65 => PacketIds { open },
     66 => Retained { search },
     120 => Page { wanted },
+    150 => Job { reply },
     17 => Counted { stats, dead_letters },
     18 => HadIt,
     19 => TooManyNames,
@@ -398,7 +405,7 @@ pub struct QueueStats {
     pub ready: u64,
     /// Size of their contents, in bytes.
     pub ready_bytes: u64,
-    /// Messages that were delivered and are not settled.
+    /// Messages that were delivered and are not settled, or that a job has taken.
     pub unacked: u64,
     /// Size of their contents, in bytes.
     pub unacked_bytes: u64,

@@ -115,7 +115,9 @@ impl Queue {
         if self.deadline_ms().unwrap_or_default() != self.noted_deadline_ms {
             return Err(format!("its deadline is {:?}, and {} is noted", self.deadline_ms(), self.noted_deadline_ms));
         }
-        if self.deduplication_index.len() > self.ready.len() + unacked as usize {
+        self.check_job()?;
+        self.taken_by_job().try_for_each(|message| place(id, message, "taken by a job"))?;
+        if self.deduplication_index.len() > self.ready.len() + unacked as usize + self.taken_by_job().count() {
             return Err("it knows more values than it has messages".to_owned());
         }
         let ready_bytes = self.ready.iter().map(|message| u64::from(message.size)).sum::<u64>();

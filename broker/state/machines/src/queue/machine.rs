@@ -55,6 +55,8 @@ const SNAPSHOT_WITH_REPACKED: u8 = 16;
 const SNAPSHOT_WITH_OFFSET_GAPS: u8 = 17;
 /// The snapshot format that adds selectors, JMS groups and exclusive consumers. Only groups that have some write it.
 const SNAPSHOT_WITH_DELIVERY_RULES: u8 = 18;
+/// The snapshot format that adds jobs and delivery rates. Only groups that have some write it.
+const SNAPSHOT_WITH_JOBS: u8 = 19;
 
 /// If at least this many messages are removed together, the indexes of their log entries are sorted and looked up in
 /// one pass.
@@ -215,10 +217,11 @@ impl QueueMachine {
 
     /// Forgets all gateways, for a group that continues in another cluster. Unsettled messages return to their places,
     /// marked as redelivered. An `auto_delete` queue stays although it has lost all its consumers, because none of them
-    /// was cancelled.
+    /// was cancelled. Jobs are paused.
     pub fn forget_gateways(&mut self) {
         self.sequences = Sequences::default();
         self.queues.values_mut().for_each(|queue| queue.forget_consumers());
+        self.queues.values_mut().for_each(|queue| queue.pause_restored_job());
         self.streams_mut().for_each(|(_, stream)| stream.forget_consumers());
         self.channel_index = ChannelIndex::default();
     }
@@ -456,6 +459,18 @@ impl QueueMachine {
                 self.version = self.version.max(MachineVersion::MESSAGE_OPERATIONS);
                 return self.apply_message_operation(command, effects);
             }
+            QueueCommand::ResumeAtRate { queue, per_second } => {
+                self.version = self.version.max(MachineVersion::JOBS);
+                return Some(self.resume_at_rate(queue, per_second));
+            }
+            QueueCommand::Job { queue, command } => {
+                self.version = self.version.max(MachineVersion::JOBS);
+                return self.apply_for_job(at, queue, *command, effects);
+            }
+            QueueCommand::StoreForJob { queue, round, position, message } => {
+                self.version = self.version.max(MachineVersion::JOBS);
+                self.store_for_job(at, queue, (round, position), &message, effects);
+            }
             QueueCommand::SetPrefetch { queue, consumer, prefetch } => {
                 if let Some(queue) = self.touch(queue) {
                     queue.set_prefetch(&consumer, prefetch);
@@ -676,7 +691,8 @@ impl QueueMachine {
             return QueueReply::InUse;
         }
         let if_empty = if_empty && self.stream(id).is_none();
-        if if_empty && (stats.ready > 0 || self.counts_dead_letters() && self.dead_letters_of(id) > 0) {
+        let is_moving = self.job(id).is_some_and(|job| job.taken_count() > 0);
+        if if_empty && (stats.ready > 0 || is_moving || self.counts_dead_letters() && self.dead_letters_of(id) > 0) {
             return QueueReply::NotEmpty;
         }
         let dead_letters =
@@ -711,7 +727,8 @@ impl QueueMachine {
 
     /// Delivers messages of a queue at the end of an entry. First removes overdue messages, since a message may be
     /// overdue when it returns to its queue.
-    fn dispatch(&mut self, id: QueueId, effects: &mut Vec<QueueEffect>) {
+    pub(super) fn dispatch(&mut self, id: QueueId, effects: &mut Vec<QueueEffect>) {
+        self.follow_job(id, effects);
         if self.queues.get(&id).is_some_and(|queue| queue.ready.has_overdue(self.time_ms)) {
             self.expire_messages_of(id, self.time_ms.saturating_sub(1));
         }
@@ -872,6 +889,7 @@ impl Machine for QueueMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version {
+            _ if self.queues_with_jobs_or_rate().next().is_some() => SNAPSHOT_WITH_JOBS,
             _ if self.delivery_rules().next().is_some() => SNAPSHOT_WITH_DELIVERY_RULES,
             _ if self.has_offset_gaps() => SNAPSHOT_WITH_OFFSET_GAPS,
             _ if !self.repacked.is_empty() => SNAPSHOT_WITH_REPACKED,
@@ -931,6 +949,9 @@ impl Machine for QueueMachine {
             if format >= SNAPSHOT_WITH_DELIVERY_RULES {
                 self.encode_delivery_rules(out);
             }
+            if format >= SNAPSHOT_WITH_JOBS {
+                self.encode_jobs_and_rates(out);
+            }
         })
     }
 
@@ -946,7 +967,7 @@ impl Machine for QueueMachine {
     }
 
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
-        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_DELIVERY_RULES, bytes, |format, input| {
+        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_JOBS, bytes, |format, input| {
             let version = Codec::decode(input)?;
             let (time_ms, no_cluster_time_since) = decode_time(input)?;
             let mut machine = QueueMachine {
@@ -994,6 +1015,9 @@ impl Machine for QueueMachine {
             }
             if format >= SNAPSHOT_WITH_DELIVERY_RULES {
                 machine.decode_delivery_rules(input)?;
+            }
+            if format >= SNAPSHOT_WITH_JOBS {
+                machine.decode_jobs_and_rates(input)?;
             }
             machine.begin_to_time_deliveries();
             Ok(machine)

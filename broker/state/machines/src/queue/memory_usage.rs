@@ -27,7 +27,13 @@ impl Queue {
         let deduplication = ids.map_or(0, |ids| ids.len() * DEDUPLICATION_BYTES + ids.bytes as usize);
         let stream = self.stream.as_ref().map_or(0, |stream| stream.index_bytes());
         let rules = self.rules.as_ref().map_or(0, |rules| rules.memory_bytes());
-        ready + unacked + rules + deduplication + self.forwarded.weight * FORWARDED_BYTES + stream
+        ready
+            + unacked
+            + rules
+            + deduplication
+            + self.forwarded.weight * FORWARDED_BYTES
+            + stream
+            + self.job_memory_bytes()
     }
 }
 

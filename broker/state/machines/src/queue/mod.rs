@@ -13,9 +13,11 @@ mod dead_letter_store;
 mod dead_lettering;
 mod deduplication;
 mod deleted_queues;
+mod delivery_rate;
 mod effect;
 mod in_place_restore;
 mod invariants;
+mod jobs;
 mod length_limits;
 mod limit_and_delivery_settings;
 mod log_entry_refcounts;
@@ -54,7 +56,12 @@ pub use browsing::{Bookmark, WantedPage};
 pub use command::{IfFull, Outcome, QueueCommand, QueueSettings, Span};
 pub use consumer_group_store::{ConsumerGroupChange, TRANSACTIONS_KEY};
 pub use dead_letter_store::{DEAD_LETTER_WINDOW, DeadLetter, DeathReason};
+pub use delivery_rate::DeliveryRate;
 pub use effect::{CancelReason, Delivery, QueueEffect, QueueReply, QueueStats};
+pub use jobs::{
+    Job, JobAction, JobCommand, JobCounts, JobGrant, JobId, JobReply, JobSpec, JobState, JobStep, JobSummary,
+    JobTarget, MessageScan, PauseReason, PermissionCheck, Pick, RoundId, RoundPart, ScannedMessage,
+};
 pub use length_limits::QueueCapacity;
 pub use limit_and_delivery_settings::{Overflow, QueueLimits, Retry, RetryType};
 pub use machine::{Outstanding, QueueMachine};

@@ -17,7 +17,7 @@ use crate::ids::{ConsumerId, MessageRef, QueueId};
 impl Queue {
     /// False for an ordinary queue, which delivers whatever is next.
     pub(super) fn has_special_dispatch(&self) -> bool {
-        self.paused_since_ms.is_some() || self.ready.grouped.is_some() || !self.movers.is_empty()
+        self.paused_since_ms.is_some() || self.rate.is_some() || self.ready.grouped.is_some() || !self.movers.is_empty()
     }
 
     pub(super) fn taker(&self, id: &ConsumerId) -> Taker {
@@ -102,10 +102,11 @@ impl QueueMachine {
         !queue.delivers_next_at_once() && !fits(self)
     }
 
-    fn set_paused(&mut self, queue: QueueId, is_paused: bool) -> QueueReply {
+    pub(super) fn set_paused(&mut self, queue: QueueId, is_paused: bool) -> QueueReply {
         let now_ms = self.time_ms;
         let Some(queue) = self.touch(queue) else { return QueueReply::NoSuchQueue };
         queue.paused_since_ms = is_paused.then(|| queue.paused_since_ms.unwrap_or(now_ms));
+        queue.rate = None;
         let (id, stats) = (queue.id, queue.stats());
         self.renew_lease_of(id);
         QueueReply::Stats { stats }

@@ -13,6 +13,7 @@ use crate::ids::MessageRef;
 use crate::packed_map::{Packed, PackedMap, Record, difference, follow, put_varint};
 use crate::{invariant, planted_bug};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// An index entry for a message that expires: the time at which it does (it is then *due*), and its place.
 #[derive(Clone, Copy, Debug, Default)]
@@ -176,6 +177,33 @@ impl ReadyMessages {
     pub(super) fn settled(&mut self, message: &MessageRecord, taker: Taker) {
         if let (Some(number), Some(grouped)) = (message.message_group, &mut self.grouped) {
             grouped.settled(number, taker);
+        }
+    }
+
+    /// Takes a message for a job, wherever it waits. Its group is held back until [`ReadyMessages::settled`].
+    pub(super) fn take_out(&mut self, at: MessageRef, priority: u8, ready_ms: u64) -> Option<MessageRecord> {
+        self.remove_grouped(&at, Some(Taker::Mover)).or_else(|| self.remove(priority, &at)).or_else(|| {
+            let DelayedRetry(message) = self.delayed.remove(&(ready_ms, at))?;
+            self.bytes -= u64::from(message.size);
+            self.body_bytes -= message.body_bytes();
+            Some(message)
+        })
+    }
+
+    /// The same for a message that a job gets from a consumer.
+    pub(super) fn hold_back_group_of(&mut self, message: &MessageRecord) {
+        if let (Some(number), Some(grouped)) = (message.message_group, &mut self.grouped) {
+            grouped.hold_back(number);
+        }
+    }
+
+    /// Returns a message that a job has taken to its place.
+    pub(super) fn give_back(&mut self, message: MessageRecord) {
+        self.put_back(message);
+        self.settled(&message, Taker::Mover);
+        // The cursors of selectors may have passed it, and `put_back` logs only redeliveries.
+        if let Some(log) = self.changes.as_mut().filter(|_| !message.redelivered && message.ready_ms == 0) {
+            log.add(&message);
         }
     }
 
@@ -464,6 +492,17 @@ impl ReadyMessages {
         let lines = self.higher.values().chain([&self.line]).chain(self.grouped_messages());
         let delayed: ToScan = Box::new(self.delayed.copy_of(..).map(|delayed| delayed.0));
         lines.map(move |line| Box::new(line.copy_of(first..=last)) as ToScan).chain([delayed])
+    }
+
+    /// Each copy is in the order of publishing.
+    pub(super) fn copies_of_lines(&self, range: Range<MessageRef>) -> impl Iterator<Item = ToScan> {
+        let lines = self.higher.values().chain([&self.line]).chain(self.grouped_messages());
+        lines.map(move |line| Box::new(line.copy_of(range.clone())) as ToScan)
+    }
+
+    /// The messages without a group that wait for a retry.
+    pub(super) fn delayed(&self) -> impl Iterator<Item = MessageRecord> {
+        self.delayed.iter().map(|delayed| delayed.0)
     }
 
     fn lines(&self) -> impl Iterator<Item = MessageRecord> {

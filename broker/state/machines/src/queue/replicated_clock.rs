@@ -41,6 +41,7 @@ impl Queue {
     fn postpone(&mut self, jump: TimeJump) {
         self.lease_ends_ms = jump.postponed(self.lease_ends_ms);
         self.ready.postpone(jump);
+        self.postpone_taken(jump);
         self.stream.iter_mut().for_each(|stream| stream.postpone(jump.by_ms));
         for consumer in self.consumers.values_mut() {
             let expiring: Vec<Unsettled> = consumer.unacked.iter().filter(|one| one.message.due_ms > 0).collect();

@@ -47,7 +47,7 @@ codec_struct! {
 impl QueueMachine {
     /// The messages of [`QueueMachine::waiting`], with records whose positions are left to the caller.
     pub fn waiting_records(&self, id: QueueId) -> BTreeMap<MessageRef, LostRecord> {
-        let ready = self.queues.get(&id).into_iter().flat_map(|queue| queue.ready.iter());
+        let ready = self.queues.get(&id).into_iter().flat_map(|queue| queue.ready.iter().chain(queue.copy_of_taken()));
         let record = |it: MessageRecord| LostRecord {
             returns: it.times_delivered(),
             due_ms: it.due_ms,

@@ -11,6 +11,7 @@ impl Queue {
     pub(super) fn dispatch_to_active(&mut self, now_ms: u64, effects: &mut Vec<QueueEffect>) {
         let delivered_ms = self.time_to_record(now_ms);
         while !self.ready.is_empty()
+            && self.rate_allowance() > 0
             && let Some(id) = self.choose_active()
             && let Some(consumer) = self.consumers.get_mut(&id).filter(|consumer| consumer.has_capacity())
             && let Some(message) = self.ready.pop()
@@ -19,7 +20,7 @@ impl Queue {
             if !consumer.has_capacity() {
                 self.rotation.remove(consumer.priority, std::mem::take(&mut consumer.place));
             }
-            self.count_unacked(&message, now_ms);
+            self.count_unacked(&id, &message, now_ms);
             effects.push(QueueEffect::Deliver { delivery: self.delivery(id, number, &message) });
         }
     }

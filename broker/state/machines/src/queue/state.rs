@@ -7,8 +7,10 @@ use super::consumer_group_store::ConsumerGroupStore;
 use super::consumer_rotation::{Rotation, RotationSlot};
 use super::dead_letter_store::{DeadLetterOrigin, DeadMessage, DeathReason, ReceivedDeadLetters, RemovedMessages};
 use super::deduplication::DeduplicationIndex;
+use super::delivery_rate::DeliveryRate;
 use super::effect::{CancelReason, Delivery, QueueEffect, QueueStats};
 use super::in_place_restore::Restore;
+use super::jobs::{Job, Jobs};
 use super::limit_and_delivery_settings::QueueLimits;
 use super::message_groups::Taker;
 use super::message_rates::Activity;
@@ -48,6 +50,9 @@ pub(super) struct Queue {
     pub(super) active_consumer: Option<ConsumerId>,
     /// Group time since which only movers get messages.
     pub(super) paused_since_ms: Option<u64>,
+    /// Movers are not held to it.
+    pub(super) rate: Option<DeliveryRate>,
+    pub(super) jobs: Option<Box<Jobs>>,
     /// See [`super::pause_and_move_messages`].
     pub(super) movers: BTreeSet<ConsumerId>,
     /// See [`super::assignment`].
@@ -123,6 +128,8 @@ impl Queue {
             lease_ends_ms: 0,
             active_consumer: None,
             paused_since_ms: None,
+            rate: None,
+            jobs: None,
             movers: BTreeSet::new(),
             rules: None,
             times_deliveries: false,
@@ -149,8 +156,8 @@ impl Queue {
         QueueStats {
             ready: self.ready.len() as u64,
             ready_bytes: self.ready.bytes(),
-            unacked: self.unacked,
-            unacked_bytes: self.unacked_bytes,
+            unacked: self.unacked + self.job().map_or(0, Job::taken_count),
+            unacked_bytes: self.unacked_bytes + self.job().map_or(0, Job::taken_bytes),
             consumers: self.active as u64,
         }
     }
@@ -165,9 +172,9 @@ impl Queue {
         self.arrivals.has_had(from, number)
     }
 
-    /// Ready messages in order, and how often each was delivered before.
+    /// The messages that no consumer holds, and how often each was delivered before.
     pub(super) fn waiting(&self) -> Vec<(MessageRef, u32)> {
-        self.ready.iter().map(|message| (message.at, message.times_delivered())).collect()
+        self.ready.iter().chain(self.copy_of_taken()).map(|message| (message.at, message.times_delivered())).collect()
     }
 
     /// Adds a consumer. Has no effect if the consumer exists.
@@ -217,7 +224,11 @@ impl Queue {
         for span in spans {
             while let Some(message) = self.take_unacked(id, span) {
                 planted_bug!(AckedReturns => let outcome = super::planted_bugs::requeue_some_acks(outcome, &message));
+                if is_final {
+                    self.unmark(&message.at);
+                }
                 match outcome {
+                    _ if !is_final && self.take_if_marked(&message) => {}
                     Outcome::Ack => {
                         self.activity.acknowledged.count(now_ms);
                         self.deduplication_index.forget(&message.at);
@@ -344,8 +355,9 @@ impl Queue {
             let first = consumer.unacked.first()?;
             return Some(self.delivery(id, first.number, &first.message));
         }
+        self.refill_rate(now_ms);
         let message = match self.taker(&id) {
-            Taker::Consumer(_) if self.paused_since_ms.is_some() => None,
+            Taker::Consumer(_) if self.paused_since_ms.is_some() || self.rate_allowance() == 0 => None,
             _ if self.ready.grouped.is_none() || self.ready.has_overdue(now_ms) => self.ready.pop_current(now_ms),
             Taker::Consumer(_) => self.get_from_groups(id),
             Taker::Mover => self.ready.pop_first(Some(Taker::Mover)),
@@ -353,7 +365,7 @@ impl Queue {
         let mut consumer = Consumer { cancelled: true, ..Consumer::default() };
         let number = consumer.take(message, self.time_to_record(now_ms));
         self.consumers.insert(id, consumer);
-        self.count_unacked(&message, now_ms);
+        self.count_unacked(&id, &message, now_ms);
         Some(self.delivery(id, number, &message))
     }
 
@@ -397,11 +409,17 @@ impl Queue {
     fn take_back(&mut self, range: RangeInclusive<ConsumerId>) {
         for id in self.ids(range) {
             while let Some(message) = self.take_unacked(&id, &Span { first: 0, last: u64::MAX }) {
-                self.ready.put_back(MessageRecord { redelivered: true, ..message });
-                self.ready.settled(&message, self.taker(&id));
+                self.return_unseen(&id, message);
             }
             self.forget_if_done(&id);
         }
+    }
+
+    fn return_unseen(&mut self, from: &ConsumerId, message: MessageRecord) {
+        if !self.take_if_marked(&message) {
+            self.ready.put_back(MessageRecord { redelivered: true, ..message });
+        }
+        self.ready.settled(&message, self.taker(from));
     }
 
     /// Ends all consumers without effects, and puts their unsettled messages back into the queue. This does not count
@@ -409,8 +427,7 @@ impl Queue {
     pub(super) fn forget_consumers(&mut self) {
         for (id, consumer) in std::mem::take(&mut self.consumers) {
             for Unsettled { message, .. } in consumer.unacked.iter() {
-                self.ready.put_back(MessageRecord { redelivered: true, ..message });
-                self.ready.settled(&message, self.taker(&id));
+                self.return_unseen(&id, message);
             }
         }
         self.movers.clear();
@@ -434,7 +451,7 @@ impl Queue {
     /// an entry holds several messages.
     pub(super) fn indexes(&self) -> impl Iterator<Item = u64> {
         let out = self.consumers.values().flat_map(|consumer| consumer.unacked.iter());
-        self.ready.indexes().chain(out.map(|one| one.message.at.index))
+        self.ready.indexes().chain(out.map(|one| one.message).chain(self.taken_by_job()).map(|it| it.at.index))
     }
 
     /// Removes the messages whose contents were in lost log entries, including unsettled messages. Returns the index of
@@ -492,6 +509,7 @@ impl Queue {
     /// Deletes the queue and cancels its consumers. Adds the index of the log entry of each message to `gone`.
     pub(super) fn delete(mut self, gone: &mut Vec<u64>, effects: &mut Vec<QueueEffect>) {
         self.purge(gone);
+        gone.extend(self.taken_by_job().map(|message| message.at.index));
         if let Some(stream) = &self.stream {
             let (queue, reason) = (self.id, CancelReason::QueueDeleted);
             gone.extend(stream.indexes());
@@ -512,6 +530,7 @@ impl Queue {
 
     /// Delivers ready messages to the consumers that have capacity, in turn.
     pub(super) fn dispatch(&mut self, now_ms: u64, effects: &mut Vec<QueueEffect>) {
+        self.refill_rate(now_ms);
         if self.ready.has_overdue(now_ms) {
             return; // Overdue messages must leave first, and one entry removes only a limited number.
         }
@@ -531,7 +550,7 @@ impl Queue {
             return self.dispatch_to_active(now_ms, effects);
         }
         let delivered_ms = self.time_to_record(now_ms);
-        while !self.ready.is_empty() {
+        while !self.ready.is_empty() && self.rate_allowance() > 0 {
             let Some(id) = self.rotation.next() else { break };
             let Some(consumer) = self.consumers.get_mut(&id) else {
                 impossible!("each consumer in the rotation exists");
@@ -550,7 +569,7 @@ impl Queue {
             if consumer.has_capacity() {
                 consumer.place = self.rotation.push(consumer.priority, id);
             }
-            self.count_unacked(&message, now_ms);
+            self.count_unacked(&id, &message, now_ms);
             effects.push(QueueEffect::Deliver { delivery: self.delivery(id, number, &message) });
         }
         self.rotation.tidy();
@@ -587,7 +606,7 @@ impl Queue {
         if consumer.has_capacity() {
             consumer.place = self.rotation.push(consumer.priority, id);
         }
-        self.count_unacked(&message, now_ms);
+        self.count_unacked(&id, &message, now_ms);
         Some(QueueEffect::Deliver { delivery: self.delivery(id, number, &message) })
     }
 
@@ -599,7 +618,8 @@ impl Queue {
     /// All ready and unsettled messages, in the order of publishing.
     pub(super) fn messages(&self) -> Vec<(MessageRef, u32)> {
         let unsettled = self.consumers.values().flat_map(|consumer| consumer.unacked.iter().map(|one| one.message));
-        let mut all: Vec<_> = self.ready.iter().chain(unsettled).map(|message| (message.at, message.size)).collect();
+        let all = self.ready.iter().chain(unsettled).chain(self.taken_by_job());
+        let mut all: Vec<_> = all.map(|message| (message.at, message.size)).collect();
         all.sort_unstable();
         all
     }
@@ -638,7 +658,10 @@ impl Queue {
         }
     }
 
-    pub(super) fn count_unacked(&mut self, message: &MessageRecord, now_ms: u64) {
+    pub(super) fn count_unacked(&mut self, to: &ConsumerId, message: &MessageRecord, now_ms: u64) {
+        if let Some(rate) = self.rate.as_mut().filter(|_| !self.movers.contains(to)) {
+            rate.spend();
+        }
         invariant!(message.ready_ms == 0 || !self.movers.is_empty(), "a message is not delivered during its backoff");
         self.delivered(message.redelivered, now_ms);
         self.unacked += 1;

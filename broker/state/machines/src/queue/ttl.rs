@@ -73,9 +73,10 @@ impl Queue {
     }
 
     /// Restarts the time after which the unused queue is deleted. This time does not run while the queue has consumers,
-    /// or is paused.
+    /// has a job, or is paused.
     pub(super) fn renew_lease(&mut self, now_ms: u64) {
-        let expires_ms = self.limits.expires_ms.filter(|_| self.active == 0 && self.paused_since_ms.is_none());
+        let is_unused = self.active == 0 && self.paused_since_ms.is_none() && self.job().is_none();
+        let expires_ms = self.limits.expires_ms.filter(|_| is_unused);
         self.lease_ends_ms = expires_ms.map_or(0, |expires_ms| now_ms.saturating_add(expires_ms));
         self.leaving &= expires_ms.is_none();
     }
@@ -94,7 +95,8 @@ impl Queue {
         let lease = (self.lease_ends_ms > 0 && !self.leaving).then_some(self.lease_ends_ms);
         let of_messages = self.ready.first_due_ms().into_iter().chain(self.ready.first_ready_ms());
         let of_stream = self.stream.as_ref().and_then(|stream| stream.deadline_ms());
-        of_messages.chain(of_stream).chain(lease).chain(self.forwarded.deadline_ms()).min()
+        let of_rate = self.rate.and_then(|rate| rate.deadline_ms());
+        of_messages.chain(of_stream).chain(of_rate).chain(lease).chain(self.forwarded.deadline_ms()).min()
     }
 }
 
@@ -113,6 +115,11 @@ impl QueueMachine {
         planted_bug!(RedeclareNotRenewing => let needs_renewal = false);
         let is_due = self.next_deadline_ms().is_some_and(|at_ms| at_ms <= now_ms.max(self.time_ms()));
         (!needs_renewal && !is_due && !queue.leaving && !self.has_gap).then(|| queue.stats())
+    }
+
+    /// Group time at which the first of a queue's ready messages expires.
+    pub fn first_expiry_ms(&self, queue: QueueId) -> Option<u64> {
+        self.queues.get(&queue)?.ready.first_due_ms()
     }
 
     /// True if there are queues that are deleted when nobody uses them.

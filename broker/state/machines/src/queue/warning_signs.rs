@@ -81,6 +81,13 @@ impl Queue {
         self.signs.get_or_insert_default().dropped.add(reason, 1);
     }
 
+    /// Called for a message that a job has moved or deleted.
+    pub(super) fn forget_returns_of(&mut self, message: MessageRef) {
+        if let Some(signs) = &mut self.signs {
+            signs.streak.take_if(|streak| streak.message == message);
+        }
+    }
+
     pub(super) fn count_return(&mut self, message: &MessageRecord, consumer: ConsumerId, now_ms: u64) {
         let slot = &mut self.signs.get_or_insert_default().streak;
         let pause_ms = |streak: &ReturnStreak| now_ms.saturating_sub(streak.last_ms);

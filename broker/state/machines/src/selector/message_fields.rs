@@ -88,7 +88,7 @@ impl MessageFields {
         }
     }
 
-    fn field(&self, name: &str) -> Option<Value> {
+    pub(super) fn field(&self, name: &str) -> Option<Value> {
         let stored = &self.stored;
         let id =
             |field, property, header| self.original(field).or_else(|| text(property).or_else(|| self.header(header)));

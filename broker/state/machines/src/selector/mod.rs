@@ -10,6 +10,7 @@
 //! | `expression`, `error` | what both are parsed into, and its limits |
 //! | `evaluation`, `like` | three-valued logic, arithmetic and patterns |
 //! | `message_fields`, `amqp1_properties` | the value of an identifier in a stored message |
+//! | `message_filter` | the larger selectors with which people find, move and delete messages |
 
 mod amqp1_properties;
 mod erlang_term;
@@ -18,6 +19,7 @@ mod evaluation;
 mod expression;
 mod like;
 mod message_fields;
+mod message_filter;
 mod parser;
 mod tokens;
 
@@ -28,6 +30,7 @@ use error::{Fault, Problem};
 use evaluation::Evaluation;
 use expression::{Expression, Inputs};
 pub(crate) use message_fields::{MessageFields, may_have_group};
+pub use message_filter::{FilterError, MessageFilter, QueuedMessage, Selection, position_in, position_text};
 
 /// An argument of consumers and bindings.
 pub const SELECTOR_ARGUMENT: &str = "x-holdfast-selector";

@@ -82,6 +82,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
         let counters = meta.groups().map(|(group, info)| (group, info.incarnation.counter)).collect();
         let replica = ReplicaId { member: rebootstrapped.bootstrap_member, generation: SOURCE_GENERATION };
         let is_lossless = self.is_lossless(promotion);
+        let is_partial = !restored.missing.is_empty() || !restored.behind.is_empty();
         let mut groups = self.groups;
         let mut ops = vec![Op::Destroy { key: PROGRESS_KEY }];
         for (key, follower) in std::mem::take(&mut groups.followers) {
@@ -95,6 +96,9 @@ impl<F: FileSystem> ArchiveRestore<F> {
                 AnyMachine::Meta(_) => AnyMachine::Meta(meta.clone()),
                 AnyMachine::Queue(mut machine) => {
                     machine.forget_gateways();
+                    if is_partial {
+                        machine.abort_jobs();
+                    }
                     let machine = match is_lossless {
                         true => machine.in_incarnation_without_loss(key.incarnation.counter),
                         false => machine.in_incarnation(key.incarnation.counter),

@@ -108,7 +108,12 @@ impl<'a> Rules<'a> {
 impl MetaMachine {
     fn rules_of<'a>(&'a self, id: QueueId, info: &'a QueueInfo) -> Rules<'a> {
         let has_limits = self.version >= MachineVersion::QUEUE_LIMITS;
-        let policy = self.policy_of(id).filter(|_| has_limits).map(|policy| &policy.definition);
+        let policy = self.policy_of(id).filter(|_| has_limits).and_then(|policy| {
+            match self.version >= MachineVersion::JOBS && info.parked_from().is_some() {
+                true => self.operator_definition(&info.vhost, policy.operator.as_deref()?),
+                false => Some(&policy.definition),
+            }
+        });
         Rules { arguments: &info.arguments, policy }
     }
 

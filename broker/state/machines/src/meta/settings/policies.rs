@@ -279,6 +279,10 @@ impl MetaMachine {
         self.effective.get(&queue)
     }
 
+    pub(in crate::meta) fn operator_definition(&self, vhost: &str, name: &str) -> Option<&Arguments> {
+        Some(&self.vhost(vhost)?.operator_policies.get(name)?.asked.definition)
+    }
+
     /// Whether policies permit an automatic forced recovery when the queue has lost its majority. Not permitted without
     /// a matching policy.
     pub fn promote(&self, queue: QueueId) -> Promote {

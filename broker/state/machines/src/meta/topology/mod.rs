@@ -13,6 +13,7 @@
 //! | `transient_queue_index` | an index of transient queues |
 //! | `refuse_publishes_before_delete` | queues that are closed to publishers |
 //! | `delayed_exchanges` | exchanges that delay messages |
+//! | `parked_queues` | queues in which jobs set messages aside |
 //! | `super_streams` | partitioned streams |
 //! | `partition_guard` | keeps the partitions of a Kafka topic together |
 //! | `topic_repair` | recreates the lost parts of a topic |
@@ -25,6 +26,7 @@ pub(super) mod internal_queues;
 pub(super) mod memory_accounting;
 pub(super) mod memory_budget;
 pub(super) mod message_tracing;
+pub(super) mod parked_queues;
 pub(super) mod partition_guard;
 pub(super) mod queue_types;
 pub(super) mod queues;

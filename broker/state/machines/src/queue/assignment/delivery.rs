@@ -46,15 +46,17 @@ codec_struct! {
 codec_enum!(Drain, "state of a drain" { 1 => Searching { ticket }, 2 => Ended { ticket, last, is_final } });
 
 impl Queue {
-    /// How many messages the rules and its credit let a consumer have now.
+    /// How many messages the rules, the rate and its credit let a consumer have now.
     pub(super) fn capacity_of(&self, id: &ConsumerId) -> u64 {
         let exclusive = self.rules.as_ref().and_then(|rules| rules.exclusive.first());
         let is_served = self.paused_since_ms.is_none() && exclusive.is_none_or(|first| first == id);
-        match self.consumers.get(id).filter(|it| is_served && it.has_capacity() && !self.movers.contains(id)) {
-            None => 0,
-            Some(it) if it.prefetch == 0 => it.credit_to - it.last,
-            Some(it) => (it.credit_to - it.last).min(u64::from(it.prefetch) - it.unacked.len() as u64),
-        }
+        let credit =
+            match self.consumers.get(id).filter(|it| is_served && it.has_capacity() && !self.movers.contains(id)) {
+                None => 0,
+                Some(it) if it.prefetch == 0 => it.credit_to - it.last,
+                Some(it) => (it.credit_to - it.last).min(u64::from(it.prefetch) - it.unacked.len() as u64),
+            };
+        credit.min(self.rate_allowance())
     }
 
     /// Takes the place of the usual dispatch while rules are in effect.
@@ -62,6 +64,7 @@ impl Queue {
         let rules = self.rules.as_ref().filter(|rules| !rules.needs_leader());
         let Some(&exclusive) = rules.and_then(|rules| rules.exclusive.first()) else { return };
         while self.has_capacity(&exclusive)
+            && self.rate_allowance() > 0
             && let Some(message) = self.ready.pop()
         {
             effects.extend(self.deliver_to(exclusive, message, now_ms));

@@ -25,7 +25,8 @@ enum NextDispatch {
 impl Queue {
     pub(in crate::queue) fn dispatch_to_groups(&mut self, now_ms: u64, effects: &mut Vec<QueueEffect>) {
         self.deliver_owed(now_ms, effects);
-        while let Some(next) = self.next_with_capacity()
+        while self.rate_allowance() > 0
+            && let Some(next) = self.next_with_capacity()
             && let Some(dispatch) = self.next_dispatch()
         {
             let (id, message) = match dispatch {
@@ -84,7 +85,8 @@ impl Queue {
 
     fn deliver_owed(&mut self, now_ms: u64, effects: &mut Vec<QueueEffect>) {
         let mut from = Bound::Unbounded;
-        while let Some(line) = &mut self.ready.grouped
+        while self.rate_allowance() > 0
+            && let Some(line) = &mut self.ready.grouped
             && let Some(&(holder, group)) = line.owed.range((from, Bound::Unbounded)).next()
         {
             if self.consumers.get(&holder).is_some_and(Consumer::has_capacity) {

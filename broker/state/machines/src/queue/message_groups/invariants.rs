@@ -38,6 +38,7 @@ impl Queue {
                 }
             }
         }
+        self.taken_by_job().filter_map(|it| it.message_group).for_each(|it| all.entry(it).or_default().blockers += 1);
         all
     }
 

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::queue) enum Taker {
     Consumer(ConsumerId),
-    /// See [`crate::queue::pause_and_move_messages`].
+    /// A job, or a consumer of [`crate::queue::pause_and_move_messages`].
     Mover,
 }
 
@@ -142,6 +142,11 @@ impl GroupedMessages {
                 }
             }
         }
+    }
+
+    /// Until [`GroupedMessages::settled`] is called for a mover.
+    pub(in crate::queue) fn hold_back(&mut self, number: MessageGroupNumber) {
+        self.change(number, |group| group.blockers += 1);
     }
 
     /// Ends a delivery. A message that returns must have been inserted before, or its group might end here.

@@ -78,6 +78,7 @@ impl QueueMachine {
         let mut sources = vec![self.dead_letters.to_scan()];
         for queue in self.queues.values() {
             sources.extend(queue.ready.to_scan(first, last));
+            sources.push(Box::new(Vec::from_iter(queue.taken_by_job()).into_iter()));
             for consumer in queue.consumers.values().filter(|consumer| !consumer.unacked.is_empty()) {
                 sources.push(Box::new(consumer.unacked.copy_of(..).map(|one| one.message)));
             }

@@ -90,6 +90,7 @@ pub(super) fn carries_messages(command: &QueueCommand) -> bool {
         QueueCommand::Publish { .. }
             | QueueCommand::Offer { .. }
             | QueueCommand::OfferMoved { .. }
+            | QueueCommand::StoreForJob { .. }
             | QueueCommand::Forward { .. }
             | QueueCommand::PublishOnce { .. }
             | QueueCommand::AppendLost { .. }
@@ -110,6 +111,7 @@ fn into_message(command: QueueCommand) -> Option<Message> {
         QueueCommand::Publish { message, .. }
         | QueueCommand::Offer { message, .. }
         | QueueCommand::OfferMoved { message, .. }
+        | QueueCommand::StoreForJob { message, .. }
         | QueueCommand::Produce { message, .. }
         | QueueCommand::ProduceAs { message, .. }
         | QueueCommand::ProduceIn { message, .. }
