@@ -554,12 +554,21 @@ class ShovelBacklog(State):
         same([it.body for it in self.tenant.cluster.take(self.login.vhost, queue, 3)], [b"a", b"b", b"c"])
 
 
-class HttpPause(State):
-    lacks: ClassVar = NO_MESSAGES
-
-    def steer(self, action: str) -> None:
+class HttpSteering(State):
+    def ask(self, method: str, route: str, **body: Any) -> Any:
         # A queue that was just declared may have no leader yet.
-        until(f"the queue to {action}", lambda: self.tenant.cluster.ask("POST", "holdfast", "queues", self.tenant.vhost, "q", action)[0] < 300)
+        path = "holdfast", "queues", self.tenant.vhost, "q", *route.split("/")
+        return until(route, lambda: (it := self.tenant.cluster.ask(method, *path, body=body or None))[0] < 300 and it)[1]
+
+    def steer(self, route: str, **body: Any) -> None:
+        self.ask("POST", route, **body)
+
+    def job(self) -> Any:
+        return self.ask("GET", "jobs")[0]
+
+
+class HttpPause(HttpSteering):
+    lacks: ClassVar = NO_MESSAGES
 
     def fill(self) -> None:
         self.steer("pause")
@@ -570,6 +579,55 @@ class HttpPause(State):
             same(client.channel.basic_get("q")[2], None)
             self.steer("resume")
             same(client.channel.basic_get("q")[2], b"a")
+
+
+class HttpRate(HttpSteering):
+    lacks: ClassVar = NO_MESSAGES
+
+    def fill(self) -> None:
+        self.steer("resume-at-rate", rate=7)
+
+    def check(self) -> None:
+        until("the rate", lambda: self.tenant.get("queues", "q").get("delivery_rate_limit") == 7)
+
+
+class HttpParked(HttpSteering):
+    queue, ignores_limits = "q.parked", True
+    lacks: ClassVar = {"Shovel": "a shovel's destination is no parked queue"}
+
+    def fill(self) -> None:
+        self.tenant.cluster.publish(self.login.vhost, "q", "abc")
+        self.steer("jobs", action="park")
+        until("the job's end", lambda: self.job()["state"] == "done")
+
+    def check(self) -> None:
+        same(self.tenant.ready("q.parked"), 3)
+        self.tenant.cluster.ask("DELETE", "policies", self.tenant.vhost, "all")
+        self.steer("jobs", action="unpark")
+        same([it.body for it in self.tenant.cluster.take(self.login.vhost, "q", 3)], [b"a", b"b", b"c"])
+
+
+class HttpJob(HttpSteering):
+    """It has moved one message, and waits for its target with two more."""
+
+    lacks: ClassVar = NO_MESSAGES | {"Policy": "a TTL makes its target unsafe"}
+
+    def fill(self) -> None:
+        self.tenant.declare("small", {"x-max-length": 1})
+        self.tenant.cluster.publish(self.login.vhost, "q", "abc")
+        self.steer("jobs", action="move", to_queue="small")
+        until("the first message", lambda: self.job()["done"] == 1)
+
+    def check(self) -> None:
+        if self.login.vhost.startswith("copy-of-"):
+            same(self.ask("GET", "jobs"), [])
+            self.steer("jobs", action="move", to_queue="small")
+        elif self.is_recovered:
+            same(self.job()["state"], "paused")
+            self.steer(f"jobs/{self.job()['id']}/resume")
+        same([it.body for it in self.tenant.cluster.take(self.login.vhost, "small", 3)], [b"a", b"b", b"c"])
+        until("the job's end", lambda: self.job()["state"] == "done")
+        same([self.tenant.ready(it) for it in ("q", "small")], [0, 0])
 
 
 class KafkaAcls(State):
@@ -638,7 +696,8 @@ ALL: tuple[type[State], ...] = (
     *(AmqpMessages, AmqpDelayed, AmqpInTransit, AmqpStreamOffset, Amqp1Messages),
     *(JmsDelayed, JmsDeadLetters),
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction, KafkaAcls),
-    *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups, HttpPause),
+    *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups),
+    *(HttpPause, HttpRate, HttpParked, HttpJob),
     *(OpenWireSubscription, OpenWireSends, OpenWireNames),
     *(Amqp1Selected, AmqpBindingSelectors, AmqpJmsGroups),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),

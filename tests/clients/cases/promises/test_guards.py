@@ -168,7 +168,7 @@ class InternalQueues(Guard):
         self.allowed(Kafka(login), Kafka.commit)
         self.tenant.put("exchanges", "later", {"type": "x-delayed-message", "durable": True, "arguments": {"x-delayed-type": "direct"}})
         for way in protocol.ways("InternalQueues"):
-            for queue, allows in ("amq.mqtt.retained", []), ("amq.kafka.groups", []), ("amq.delayed.later", ["browse", "purge"]):
+            for queue, allows in ("amq.mqtt.retained", []), ("amq.kafka.groups", []), ("amq.delayed.later", ["browse", "find", "purge"]):
                 with self.subTest(way.__name__, queue=queue):
                     self.assertIsNotNone(self.tenant.ready(queue))
                     (self.allowed if way.__name__ in allows else self.refused)(protocol(login, queue), way)

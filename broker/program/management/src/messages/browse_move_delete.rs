@@ -14,9 +14,10 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
-use holdfast_amqp_codec::{FieldTable, FieldValue, Method, Properties, ShortStr};
+use holdfast_amqp_codec::{FieldTable, Method, Properties, ShortStr};
 use holdfast_engine::admin::request_reply_pairs::manage;
 use holdfast_engine::admin::{MoveRoute, WaitingMessage};
+use holdfast_machines::LastDeath;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::QueueId;
 use holdfast_machines::meta::{QueueInfo, QueueOperation, TOPICS_EXCHANGE};
@@ -69,7 +70,7 @@ async fn messages(
     answer(Json::Array(waiting.iter().map(waiting_json).collect()))
 }
 
-fn waiting_json(waiting: &WaitingMessage) -> Json {
+pub(super) fn waiting_json(waiting: &WaitingMessage) -> Json {
     let message = &waiting.message;
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let (exchange, routing_key) = (text(&message.exchange), text(&message.routing_key));
@@ -182,14 +183,6 @@ impl MessageOperation {
     }
 }
 
-/// Returns the queue that last dead-lettered a message, and its reason, from the `x-death` header.
-fn last_death(headers: &FieldTable) -> Option<(String, String)> {
-    let Some(FieldValue::Array(deaths)) = headers.get("x-death") else { return None };
-    let Some(FieldValue::Table(last)) = deaths.iter().next() else { return None };
-    let text = |name: &str| last.get(name).and_then(|value| value.as_text().map(str::to_owned));
-    Some((text("queue")?, text("reason")?))
-}
-
 impl MoveBody {
     fn check(&self, queue: &str) -> Result<(), Refusal> {
         let named = [self.to_queue.is_some(), self.to_exchange.is_some(), self.to_origin];
@@ -218,15 +211,15 @@ impl MoveBody {
 
     /// Returns where the message goes, or `None` if it stays.
     fn destination(&self, routing_key: &ShortStr, headers: &FieldTable) -> Option<Destination> {
-        let death = last_death(headers);
+        let death = LastDeath::in_headers(headers);
         let is_meant =
             |wanted: &Option<String>, known: Option<&String>| wanted.as_ref().is_none_or(|it| Some(it) == known);
-        if !is_meant(&self.died_in, death.as_ref().map(|(queue, _)| queue))
-            || !is_meant(&self.reason, death.as_ref().map(|(_, reason)| reason))
+        if !is_meant(&self.died_in, death.as_ref().map(|death| &death.queue))
+            || !is_meant(&self.reason, death.as_ref().map(|death| &death.reason))
         {
             return None;
         }
-        let to_queue = self.to_queue.clone().or_else(|| death.filter(|_| self.to_origin).map(|(queue, _)| queue));
+        let to_queue = self.to_queue.clone().or_else(|| death.filter(|_| self.to_origin).map(|death| death.queue));
         match (&self.to_exchange, to_queue) {
             (Some(exchange), _) => {
                 let routing_key = self.routing_key.as_deref().map_or_else(|| routing_key.clone(), ShortStr::truncated);
@@ -619,6 +612,8 @@ impl AmqpSession {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_amqp_codec::FieldValue;
+
     use super::*;
     use holdfast_amqp_codec::FieldArray;
     use holdfast_machines::ids::MessageRef;

@@ -60,9 +60,12 @@ fn rules_of(method: &Method, path: &[&str]) -> (RequiredAccess, Limit) {
         ("POST", ["queues", _, _, "get"] | ["holdfast", "queues", _, _, "move" | "delete-messages"]) => {
             (RequiredAccess::Queue(Operation::Consume), Limit::Small)
         }
-        (_, ["holdfast", "queues", _, _, "pause" | "resume"]) => {
+        (_, ["holdfast", "queues", _, _, "pause" | "resume" | "resume-at-rate"]) => {
             (RequiredAccess::Queue(Operation::Pause), Limit::Small)
         }
+        (_, ["holdfast", "queues", _, _, "find"]) => (RequiredAccess::Queue(Operation::Browse), Limit::Small),
+        // Their permissions depend on the body: `unpark` reads another queue.
+        (_, ["holdfast", "queues", _, _, "jobs", ..]) => (RequiredAccess::Vhost, Limit::Small),
         (_, ["holdfast", "streams", _, _, "consumers", _]) => (RequiredAccess::Queue(Operation::Consume), Limit::Small),
         (_, ["holdfast", "streams", _, _, "trim" | "config"]) => {
             (RequiredAccess::Queue(Operation::Alter), Limit::Small)

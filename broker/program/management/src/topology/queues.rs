@@ -176,6 +176,9 @@ pub(crate) fn write_queue(
         out.add_some("memory", || usage.memory_bytes);
         out.add("paused", || usage.paused_for_ms.is_some());
         out.add_some("paused_for_ms", || usage.paused_for_ms);
+        out.add_some("delivery_rate_limit", || usage.delivery_rate.map(|rate| rate.per_second));
+        out.add_some("job_id", || usage.job.map(|job| job.id.to_string()));
+        out.add_some("job_state", || usage.job.map(|job| job.state.name()));
         out.add("consumer_capacity", || usage.capacity());
         out.add("consumer_utilisation", || usage.capacity());
         out.add_some("head_message_timestamp", || usage.head_timestamp.flatten());

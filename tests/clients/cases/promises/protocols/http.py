@@ -72,6 +72,34 @@ class Http(Client):
     def resume(self) -> None:
         self.ask("POST", f"holdfast/queues/V/{self.queue}/resume")
 
+    @way("Configure", "InternalQueues", "Audit")
+    def resume_at_rate(self) -> None:
+        self.ask("POST", f"holdfast/queues/V/{self.queue}/resume-at-rate", rate=100)
+
+    @way("Read", "InternalQueues", "Audit")
+    def find(self) -> None:
+        self.ask("POST", f"holdfast/queues/V/{self.queue}/find")
+
+    @way("Read")
+    def list_jobs(self) -> None:
+        self.ask("GET", f"holdfast/queues/V/{self.queue}/jobs")
+
+    @way("Read", "InternalQueues", "Audit")
+    def delete_messages(self) -> None:
+        self.ask("POST", f"holdfast/queues/V/{self.queue}/jobs", action="delete", execute=True)
+
+    @way("Read", "Write", "Configure", "MaxQueues", "Audit")
+    def park(self) -> None:
+        self.ask("POST", f"holdfast/queues/V/{self.queue}/jobs", action="park")
+
+    @way("Read", "Write", "InternalQueues", "Audit")
+    def move_in_by_a_job(self) -> None:
+        self.ask("POST", "holdfast/queues/V/other/jobs", action="move", to_queue=self.queue)
+
+    @way("Read", "Write")
+    def retry(self) -> None:
+        self.ask("POST", f"holdfast/queues/V/{self.queue}/jobs", action="retry")
+
     @way("Read")
     def browse_stream(self) -> None:
         self.ask("GET", "holdfast/streams/V/log/messages")
