@@ -6,6 +6,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use anyhow::{Context as _, Result, anyhow};
 use holdfast::api::v1alpha1::Names;
+use holdfast_admin::jobs::QueueClient;
 use holdfast_admin::{ADMIN_PORT, AdminClient, Call, CallError};
 use k8s_openapi::api::core::v1::Secret;
 use rustls::{
@@ -70,6 +71,10 @@ impl Broker {
 
     pub async fn post(&self, path: &str, body: &serde_json::Value) -> Result<serde_json::Value, CallError> {
         self.client.call(http::Method::POST, path, Some(body), self.forward.timeout).await
+    }
+
+    pub fn queue<'a>(&'a self, vhost: &'a str, queue: &'a str) -> QueueClient<'a> {
+        QueueClient { client: &self.client, timeout: self.forward.timeout, vhost, queue, note: &crate::output::note }
     }
 
     /// Sends a request without a body.

@@ -13,6 +13,7 @@ mod findings;
 mod kafka_commands;
 mod kube_client;
 mod kubectl_flags;
+mod message_jobs;
 mod operator_liveness;
 mod outbound_proxy;
 mod output;
@@ -65,8 +66,10 @@ enum Command {
     Console(console::Arguments),
     /// Stop a queue's deliveries, while publishing goes on
     PauseQueue(queue_incident_commands::QueueArguments),
-    /// Let a paused queue deliver again
-    ResumeQueue(queue_incident_commands::QueueArguments),
+    /// Let a queue deliver again, at full speed or at a rate
+    ResumeQueue(queue_incident_commands::ResumeArguments),
+    #[command(flatten)]
+    Messages(message_jobs::Command),
     /// List a queue's unacknowledged messages with their consumers, the oldest first
     Unacked(queue_incident_commands::ListArguments),
     /// Close a client's connection, or all of a user, which requeues their unacknowledged messages
@@ -157,6 +160,7 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
         Command::ResumeQueue(arguments) => {
             interruptible(queue_incident_commands::resume(connection, output, arguments)).await
         }
+        Command::Messages(command) => interruptible(message_jobs::run(connection, output, command)).await,
         Command::Unacked(arguments) => {
             interruptible(queue_incident_commands::unacked(connection, output, arguments)).await
         }

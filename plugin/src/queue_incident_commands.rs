@@ -6,6 +6,7 @@
 
 use anyhow::{Context as _, Result, anyhow};
 use clap::Args;
+use holdfast_admin::jobs::{QueueClient, Report};
 use holdfast_admin::{CallError, percent_encoded};
 use http::Method;
 use kube::ResourceExt;
@@ -29,6 +30,15 @@ pub struct QueueArguments {
     /// Its virtual host
     #[arg(long, default_value = "/")]
     vhost: String,
+}
+
+#[derive(Args)]
+pub struct ResumeArguments {
+    #[command(flatten)]
+    of: QueueArguments,
+    /// Deliver at most this many messages a second, until the queue is resumed without a rate
+    #[arg(long)]
+    rate: Option<u32>,
 }
 
 #[derive(Args)]
@@ -61,12 +71,34 @@ impl QueueArguments {
         format!("queue '{}' in vhost '{}'", self.queue, self.vhost)
     }
 
+    fn path(&self) -> String {
+        format!("queues/{}/{}", percent_encoded(&self.vhost), percent_encoded(&self.queue))
+    }
+
     async fn call(&self, connection: &Connection, method: Method, action: &str) -> Result<Value> {
         let broker = reach(connection, self.cluster.as_deref()).await?;
-        let queue = format!("queues/{}/{}", percent_encoded(&self.vhost), percent_encoded(&self.queue));
-        match broker.call(method, &format!("/api/holdfast/{queue}/{action}")).await {
-            Err(CallError::Refused { status: 404, .. }) => {
-                Err(match broker.get(&format!("/api/{queue}?columns=name")).await {
+        let result = broker.call(method, &format!("/api/holdfast/{}/{action}", self.path())).await;
+        self.explained(&broker, result).await
+    }
+
+    /// Prints what `work` reports.
+    pub async fn report(
+        &self,
+        connection: &Connection,
+        output: Output,
+        work: impl AsyncFnOnce(QueueClient<'_>) -> Result<Report, CallError>,
+    ) -> Result<Exit> {
+        let broker = reach(connection, self.cluster.as_deref()).await?;
+        let report = self.explained(&broker, work(broker.queue(&self.vhost, &self.queue)).await).await?;
+        output.print(&report.json, &report.text).map(|()| if report.has_stopped { Exit::Bad } else { Exit::Done })
+    }
+
+    /// A broker that does not know a route says only "Not Found".
+    async fn explained<T>(&self, broker: &Broker, result: Result<T, CallError>) -> Result<T> {
+        match result {
+            Err(error @ CallError::Refused { status: 404, .. }) => {
+                Err(match broker.get(&format!("/api/{}?columns=name", self.path())).await {
+                    Ok(_) if error.to_string().contains("there is no queue") => anyhow!(error).context(self.title()),
                     Ok(_) => anyhow!("the brokers are too old for this: set the cluster's spec.version to a newer one"),
                     Err(_) => anyhow!("there is no {}", self.title()),
                 })
@@ -98,7 +130,11 @@ pub async fn pause(connection: &Connection, output: Output, arguments: QueueArgu
     output.print(&json!({ "paused": true }), &text).map(|()| Exit::Done)
 }
 
-pub async fn resume(connection: &Connection, output: Output, arguments: QueueArguments) -> Result<Exit> {
+pub async fn resume(connection: &Connection, output: Output, arguments: ResumeArguments) -> Result<Exit> {
+    let ResumeArguments { of: arguments, rate } = arguments;
+    if let Some(rate) = rate {
+        return arguments.report(connection, output, async |it| it.resume_at_rate(rate).await).await;
+    }
     arguments.call(connection, Method::POST, "resume").await?;
     output.print(&json!({ "paused": false }), &format!("{} delivers again.", arguments.title())).map(|()| Exit::Done)
 }

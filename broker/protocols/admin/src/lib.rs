@@ -9,6 +9,7 @@ mod call_trait;
 pub mod calls;
 mod client;
 mod errors;
+pub mod jobs;
 
 pub use call_trait::{Call, Done, Encoded, percent_encoded};
 pub use client::{ADMIN_PORT, AdminClient, RawResponse, TOKEN_HEADER};

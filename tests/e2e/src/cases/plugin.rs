@@ -66,7 +66,13 @@ async fn queue_commands(brokers: &Brokers) -> Result<()> {
     ensure!(pika::peek(&uri, QUEUE).await?.is_empty(), "the paused queue has delivered");
     let unacked = plugin::json(kubernetes, &["unacked", CLUSTER, "--queue", QUEUE]).await?;
     ensure!(unacked["total"] == 0, "{unacked}");
-    plugin::run(kubernetes, &["resume-queue", CLUSTER, "--queue", QUEUE]).await?;
+    for command in ["park-messages", "unpark-messages"] {
+        let job = plugin::json(kubernetes, &[command, CLUSTER, "--queue", QUEUE]).await?;
+        ensure!(job["state"] == "done" && job["done"] == 1, "{job}");
+    }
+    let found = plugin::json(kubernetes, &["find-messages", CLUSTER, "--queue", QUEUE]).await?;
+    ensure!(found["matched"] == 1, "{found}");
+    plugin::run(kubernetes, &["resume-queue", CLUSTER, "--queue", QUEUE, "--rate=100"]).await?;
     ensure!(pika::consume(&uri, QUEUE, 1).await? == 1, "the resumed queue has not delivered its one message");
     refused(kubernetes, &["pause-queue", CLUSTER, "--queue=absent"], "there is no queue 'absent'").await?;
     refused(kubernetes, &["close-connection", CLUSTER, "--connection=absent"], "there is no connection").await

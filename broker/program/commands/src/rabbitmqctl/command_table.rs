@@ -14,6 +14,7 @@ pub enum Kind {
     Definitions,
     Environment,
     Incident,
+    Jobs,
     Links,
     StreamChange,
     Members,
@@ -51,6 +52,10 @@ const BOTH: &[Tool] = &[Tool::Ctl, Tool::Diagnostics];
 const VHOST: &[&str] = &["vhost"];
 const ALSO_STREAMS: &[Tool] = &[Tool::Ctl, Tool::Streams];
 const POLICY: &[&str] = &["vhost", "priority", "apply-to"];
+const MOVE: &[&str] =
+    &["vhost", "selector", "body-contains", "count", "rate", "close-consumers", "allow-unsafe-target", "detach"];
+const DELETE: &[&str] =
+    &["vhost", "selector", "body-contains", "count", "rate", "close-consumers", "execute", "detach"];
 const SUPER_STREAM: &[&str] = &[
     "vhost",
     "partitions",
@@ -94,7 +99,16 @@ static COMMANDS: &[Command] = &[
     change("purge_queue QUEUE", VHOST),
     list("list_findings [COLUMN...]", &["vhost", "muted"]),
     ctl(Kind::Incident, "pause_queue QUEUE", VHOST),
-    ctl(Kind::Incident, "resume_queue QUEUE", VHOST),
+    ctl(Kind::Incident, "resume_queue QUEUE", &["vhost", "rate"]),
+    ctl(Kind::Jobs, "find_messages QUEUE", &["vhost", "selector", "body-contains", "show"]),
+    ctl(Kind::Jobs, "park_messages QUEUE", MOVE),
+    ctl(Kind::Jobs, "unpark_messages QUEUE", MOVE),
+    ctl(Kind::Jobs, "move_messages QUEUE TO_QUEUE", MOVE),
+    ctl(Kind::Jobs, "retry_messages QUEUE", MOVE),
+    ctl(Kind::Jobs, "delete_messages QUEUE", DELETE),
+    ctl(Kind::Jobs, "list_jobs QUEUE", VHOST),
+    ctl(Kind::Jobs, "resume_job QUEUE", &["vhost", "allow-unsafe-target", "detach"]),
+    ctl(Kind::Jobs, "cancel_job QUEUE", VHOST),
     ctl(Kind::Incident, "keep_unroutable EXCHANGE", VHOST),
     change("sync_queue QUEUE", VHOST),
     change("cancel_sync_queue QUEUE", VHOST),

@@ -3,6 +3,7 @@
 use http::Method;
 use serde_json::json;
 
+use super::message_jobs::{client_for, printed};
 use super::{Api, CommandError, CtlArgs, segment};
 
 /// Below that of any policy which users are likely to set, so that it never shadows one.
@@ -20,7 +21,10 @@ pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> 
         ("pause_queue", [queue]) => {
             steer(queue, "pause").await.map(|_| format!("Queue {queue} is paused until resume_queue"))?
         }
-        ("resume_queue", [queue]) => steer(queue, "resume").await.map(|_| format!("Queue {queue} delivers again"))?,
+        ("resume_queue", [queue]) => match args.rate {
+            Some(rate) => return printed(args, client_for(queue, args, api).resume_at_rate(rate).await?),
+            None => steer(queue, "resume").await.map(|_| format!("Queue {queue} delivers again"))?,
+        },
         ("keep_unroutable", [exchange]) => keep_unroutable(api, &vhost, exchange).await?,
         _ => return Err(CommandError::other_arguments(args)),
     };

@@ -37,7 +37,7 @@ const LISTS: &[List] = &[
                  message_bytes message_bytes_ready message_bytes_unacknowledged consumers message_stats \
                  oldest_message_age_ms stale_since_ms group copies copies_wanted moving_to head_message_timestamp \
                  single_active_consumer_tag exclusive_consumer_tag consumer_utilisation consumer_capacity \
-                 first_offset next_offset max_lag paused paused_for_ms",
+                 first_offset next_offset max_lag paused paused_for_ms delivery_rate_limit job_id job_state",
         lacking: "owner_pid exclusive_consumer_pid messages_ready_ram \
                  messages_unacknowledged_ram messages_ram messages_persistent message_bytes_ram \
                  message_bytes_persistent disk_reads disk_writes memory",

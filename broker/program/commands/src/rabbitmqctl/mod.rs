@@ -30,6 +30,7 @@ mod incident_commands;
 mod limits;
 mod list_commands;
 mod members;
+mod message_jobs;
 pub(crate) mod mutating_commands;
 mod options;
 pub(crate) mod plugins;
@@ -171,6 +172,7 @@ async fn answer(tool: Tool, args: &CtlArgs, config: LoadConfig<'_>) -> Result<(u
         Kind::Definitions => definitions::execute(args, &api).await,
         Kind::Environment => show_memory_and_config::show(args, &api, config).await,
         Kind::Incident => incident_commands::execute(args, &api).await,
+        Kind::Jobs => message_jobs::execute(args, &api).await,
         Kind::Links => shovel_federation_control::execute(args, &api).await,
         Kind::StreamChange => stream_trim_and_offsets::execute(args, &api).await,
         Kind::Members => members::execute(args, &api).await,

@@ -101,6 +101,33 @@ pub struct CtlArgs {
     /// Also list the findings that are muted.
     #[arg(long)]
     pub(super) muted: bool,
+    /// Only the messages for which this condition is true, such as "kind = 'bad'".
+    #[arg(long)]
+    pub(super) selector: Option<String>,
+    /// Only the messages with this text in their bodies.
+    #[arg(long, value_name = "TEXT")]
+    pub(super) body_contains: Option<String>,
+    /// How many of the matching messages are listed.
+    #[arg(long, default_value_t = 20)]
+    pub(super) show: u16,
+    /// Take at most this many messages, the oldest first.
+    #[arg(long)]
+    pub(super) count: Option<u64>,
+    /// At most this many messages a second.
+    #[arg(long)]
+    pub(super) rate: Option<u32>,
+    /// Close the connection of a consumer that holds a matching message. Its other work may be repeated.
+    #[arg(long)]
+    pub(super) close_consumers: bool,
+    /// Accept a target queue that is transient, expires or drops duplicates.
+    #[arg(long)]
+    pub(super) allow_unsafe_target: bool,
+    /// Delete the messages. Without it, they are only counted.
+    #[arg(long)]
+    pub(super) execute: bool,
+    /// Do not wait for the end of the job.
+    #[arg(long)]
+    pub(super) detach: bool,
     /// Has no effect: a shovel is deleted in any state.
     #[arg(long)]
     force: bool,
