@@ -99,18 +99,30 @@ export const post = (where, body) => send("POST", where, body ?? {});
 export const remove = (where) => send("DELETE", where);
 
 /**
- * Whether a list has an object with exactly this name. Asks the list, because the browser logs an answer that says "not
- * found" as an error.
+ * Returns the object with exactly this name, if there is one. Asks the list, because the browser logs an answer that
+ * says "not found" as an error.
+ *
+ * @param {string} list the path of the list below `/api/`
+ * @param {string} name
+ * @param {Record<string, string>} [wanted] further parts of the query
+ * @returns {Promise<any>}
+ */
+export async function lookUp(list, name, wanted = {}) {
+  const pattern = `^${name.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}$`;
+  // The pattern ignores upper and lower case.
+  const query = new URLSearchParams({ name: pattern, use_regex: "true", page: "1", page_size: "500", ...wanted });
+  const { items } = await get(`${list}?${query}`);
+  return items.find((/** @type {any} */ it) => it.name === name);
+}
+
+/**
+ * Whether a list has an object with exactly this name.
  *
  * @param {string} list the path of the list below `/api/`
  * @param {string} name
  */
 export async function has(list, name) {
-  const pattern = `^${name.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}$`;
-  // The pattern ignores upper and lower case.
-  const query = new URLSearchParams({ name: pattern, use_regex: "true", page: "1", page_size: "500", columns: "name" });
-  const { items } = await get(`${list}?${query}&disable_stats=true`);
-  return items.some((/** @type {any} */ it) => it.name === name);
+  return (await lookUp(list, name, { columns: "name", disable_stats: "true" })) !== undefined;
 }
 
 /**

@@ -17,6 +17,22 @@ export function notice(text, kind = "good") {
 }
 
 /**
+ * Shows the warnings of a response until the user dismisses them, or leaves the page.
+ *
+ * @param {string[]} warnings
+ */
+export function warn(warnings) {
+  if (!notices.isConnected) document.body.append(notices);
+  for (const text of warnings) {
+    const dismiss = () => item.remove();
+    const button = h("button", { type: "button", onclick: dismiss }, "Dismiss");
+    const item = h("p", { class: "notice warn" }, `Warning: ${text}`, button);
+    notices.append(item);
+    addEventListener("hashchange", dismiss, { once: true });
+  }
+}
+
+/**
  * One field of a form. With `choices` it is a list to choose from.
  *
  * @typedef {object} Field
@@ -29,6 +45,7 @@ export function notice(text, kind = "good") {
  * @property {string} [none] the name of the empty choice
  * @property {boolean} [required]
  * @property {boolean} [fixed] shown, but not to be changed
+ * @property {boolean} [hidden] until `showField` shows it
  * @property {boolean} [half] shares its line with the next field
  * @property {string[] | Promise<string[]>} [suggest] names to choose from while typing; they may come later
  */
@@ -88,6 +105,19 @@ export function suggest(list, names) {
 }
 
 /**
+ * Shows or hides a field of the open dialog. A hidden check box is cleared.
+ *
+ * @param {string} name
+ * @param {boolean} isShown
+ */
+export function showField(name, isShown) {
+  const input = document.getElementById(`field-${name}`);
+  if (!(input instanceof HTMLInputElement) || !input.parentElement) return;
+  input.parentElement.hidden = !isShown;
+  input.checked &&= isShown;
+}
+
+/**
  * Asks the user, and calls `act` if the user agrees. If `act` fails, the dialog stays open and shows the reason.
  *
  * @param {object} question
@@ -95,17 +125,18 @@ export function suggest(list, names) {
  * @param {Child | Child[]} [question.text]
  * @param {Field[]} [question.fields]
  * @param {string} question.action the words on the button
+ * @param {string} [question.dismissal] the words on the button that only closes the dialog
  * @param {boolean} [question.destroys] whether `act` deletes something
  * @param {(values: Record<string, string>) => Promise<string | void>} question.act returns a notice to show afterwards
  */
-export function ask({ title, text, fields = [], action, destroys = false, act }) {
+export function ask({ title, text, fields = [], action, dismissal = "Cancel", destroys = false, act }) {
   const failure = h("p", { class: "failure", role: "alert" });
   const submit = h("button", { class: destroys ? "destroys" : "main" }, action);
   const rows = fields.map((field) => {
     const label = h("label", { for: `field-${field.name}` }, field.label);
     const hint = field.hint ? h("small", { id: `hint-${field.name}` }, field.hint) : null;
     const kind = `field ${field.kind === "check" ? "check" : ""} ${field.half ? "half" : ""}`;
-    return h("div", { class: kind }, label, control(field), suggestions(field), hint);
+    return h("div", { class: kind, hidden: field.hidden }, label, control(field), suggestions(field), hint);
   });
   const form = h(
     "form",
@@ -115,7 +146,7 @@ export function ask({ title, text, fields = [], action, destroys = false, act })
     destroys && session() && h("p", {}, "On cluster ", h("b", {}, session()?.cluster), "."),
     h("div", { class: "fields" }, rows),
     failure,
-    h("menu", {}, h("button", { type: "button", onclick: () => dialog.close() }, "Cancel"), submit),
+    h("menu", {}, h("button", { type: "button", onclick: () => dialog.close() }, dismissal), submit),
   );
   const opener = document.activeElement;
   const around = /** @type {HTMLElement | null | undefined} */ (opener?.closest("section, main"));
@@ -155,8 +186,23 @@ export function ask({ title, text, fields = [], action, destroys = false, act })
   });
   document.body.append(dialog);
   dialog.showModal();
-  const first = /** @type {HTMLElement | null} */ (dialog.querySelector("input, select, textarea"));
+  const first = /** @type {HTMLElement | null} */ (
+    dialog.querySelector(".field:not([hidden]) > :is(input, select, textarea)")
+  );
   (first ?? submit).focus();
+}
+
+/**
+ * Reads a whole number above 0 from a field that may be empty.
+ *
+ * @param {string} text
+ * @param {string} what begins the error's message
+ */
+export function readWhole(text, what) {
+  if (text.trim() === "") return undefined;
+  const value = Number(text);
+  if (!Number.isInteger(value) || value < 1) throw new RangeError(`${what} must be a whole number above 0.`);
+  return value;
 }
 
 /**

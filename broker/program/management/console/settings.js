@@ -1,4 +1,4 @@
-// Tells which of a queue's arguments and policies count, and where its dead letters go.
+// Tells which of a queue's arguments and policies count, and where its dead letters and parked messages go.
 
 /**
  * If an argument and a policy both set one of these limits, the smaller value counts. If they both set anything else,
@@ -45,6 +45,20 @@ export function refusesPublishers(queue) {
   const letters = rule(queue, "overflow") === "reject-publish" ? (queue.messages_dlx ?? 0) : 0;
   const held = { "max-length": (queue.messages_ready ?? 0) + letters, "max-length-bytes": queue.message_bytes_ready };
   return Object.entries(held).find(([limit, number]) => (number ?? 0) >= (rule(queue, limit) ?? Infinity))?.[0];
+}
+
+/** @param {string} original */
+export const parkedName = (original) => `${original}.parked`;
+
+/**
+ * Returns the name of the original, if this is its parked queue.
+ *
+ * @param {any} queue
+ * @returns {string | undefined}
+ */
+export function parkedFrom(queue) {
+  const original = queue.arguments?.["x-holdfast-parked-from"];
+  return typeof original === "string" && queue.name === parkedName(original) ? original : undefined;
 }
 
 /**

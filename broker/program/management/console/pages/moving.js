@@ -2,7 +2,7 @@
 // chooses the messages. To move or to send back, the user may also name a number of messages, or take all.
 
 import { ApiError, get, path, post } from "../api.js";
-import { ask, notice } from "../dialogs.js";
+import { ask, notice, readWhole } from "../dialogs.js";
 import { h } from "../dom.js";
 import { count, counted, names } from "../format.js";
 import { deathOf, preview } from "./messages.js";
@@ -70,13 +70,20 @@ async function treat(place, what, messages, wanted = {}) {
 }
 
 /** @param {string} text */
-function number(text) {
-  if (text.trim() === "") return undefined;
-  const value = Number(text);
-  if (!Number.isInteger(value) || value < 1)
-    throw new RangeError("The number of messages must be a whole number above 0.");
-  return value;
-}
+const number = (text) => readWhole(text, "The number of messages");
+
+/**
+ * @param {string} vhost
+ * @param {string} source
+ * @returns {import("../dialogs.js").Field}
+ */
+export const targetField = (vhost, source) => ({
+  name: "queue",
+  label: "To queue",
+  required: true,
+  suggest: queueNames(vhost).then((all) => all.filter((other) => other !== source)),
+  hint: `Of the virtual host ${vhost}.`,
+});
 
 /**
  * @param {ShownQueue} place
@@ -88,13 +95,7 @@ export function move(place, chosen) {
     title: chosen ? `Move ${counted(chosen.length, "message")} of ${queue}` : `Move messages of ${queue}`,
     action: "Move",
     fields: [
-      {
-        name: "queue",
-        label: "To queue",
-        required: true,
-        suggest: queueNames(vhost).then((all) => all.filter((other) => other !== queue)),
-        hint: `Of the virtual host ${vhost}.`,
-      },
+      targetField(vhost, queue),
       ...(chosen ? [] : [{ name: "count", label: "How many", hint: "Leave it empty for all that are there now." }]),
     ],
     act: async ({ queue: to = "", count: most = "" }) => {
@@ -171,11 +172,12 @@ function retry(place, chosen) {
 }
 
 /**
- * @param {ShownQueue} place
- * @param {any[]} chosen
+ * Lists the first of the messages that are to be deleted.
+ *
+ * @param {any[]} messages
+ * @param {number} [total] number of all, if `messages` has only some
  */
-function destroy(place, chosen) {
-  const what = counted(chosen.length, "message");
+export function doomed(messages, total = messages.length) {
   const item = (/** @type {any} */ message) =>
     h(
       "li",
@@ -183,12 +185,24 @@ function destroy(place, chosen) {
       h("span", {}, "Key ", h("code", {}, message.routing_key)),
       h("code", { class: "body" }, preview(message)),
     );
+  const shown = messages.slice(0, NAMED);
+  return [
+    h("ul", { class: "doomed" }, shown.map(item)),
+    total > shown.length && h("p", {}, `and ${count(total - shown.length)} more`),
+  ];
+}
+
+/**
+ * @param {ShownQueue} place
+ * @param {any[]} chosen
+ */
+function destroy(place, chosen) {
+  const what = counted(chosen.length, "message");
   ask({
     title: `Delete ${what}?`,
     text: [
       h("p", {}, "Gone for good from the queue ", h("b", {}, place.queue), ", and not dead-lettered:"),
-      h("ul", { class: "doomed" }, chosen.slice(0, NAMED).map(item)),
-      chosen.length > NAMED && h("p", {}, `and ${count(chosen.length - NAMED)} more`),
+      ...doomed(chosen),
     ],
     action: `Delete ${what}`,
     destroys: true,

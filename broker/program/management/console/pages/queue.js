@@ -1,16 +1,20 @@
-// One queue: its figures, consumers, copies, bindings and messages, and the actions for it.
+// One queue: its figures, consumers, copies, bindings, messages and jobs, and the actions for it.
 
-import { get, has, path } from "../api.js";
+import { get, has, lookUp, path } from "../api.js";
 import { RateChart, ratesOf } from "../chart.js";
 import { fill, h, link, loading } from "../dom.js";
 import { drawFindings } from "../findings.js";
-import { at, count, duration, perSecond, size } from "../format.js";
+import { at, count, counted, duration, perSecond, size } from "../format.js";
 import { lostByQueue, stateOf } from "../majority.js";
 import { may } from "../session.js";
-import { isByArgument, isLimit, rule, sourcesOfDeadLetters } from "../settings.js";
+import { isByArgument, isLimit, parkedFrom, parkedName, rule, sourcesOfDeadLetters } from "../settings.js";
 import { groupsCard, unackedCard } from "./deliveries.js";
+import { deadLetterWatch, Finder } from "./find.js";
+import { mayRun, startJob } from "./jobactions.js";
+import { jobsCard } from "./jobs.js";
+import { retryAll } from "./moving.js";
 import { clientOf, drawPublishers, table } from "./publishers.js";
-import { pauseOrResume, queueActions } from "./queueactions.js";
+import { pauseOrResume, queueActions, setRate } from "./queueactions.js";
 import { features, state } from "./queues.js";
 import { MessageList } from "./waiting.js";
 
@@ -59,7 +63,16 @@ export function page(vhost, name) {
   const place = { vhost, queue: name, again: () => again() };
   const [messages, unacked, groups] = [new MessageList(place), unackedCard(place), groupsCard(place)];
   unacked.element.hidden = groups.element.hidden = true;
-  const pause = h("button", { type: "button", hidden: true, onclick: () => pauseOrResume(queue, again) });
+  const hiddenButton = (/** @type {string} */ text, /** @type {() => void} */ onclick) =>
+    h("button", { type: "button", hidden: true, onclick }, text);
+  const pause = hiddenButton("Pause", () => pauseOrResume(queue, again));
+  const rate = hiddenButton("Set rate", () => setRate(queue, again));
+  const retry = hiddenButton("Retry dead letters", () => retryAll(place));
+  const unpark = hiddenButton("Unpark", () => startJob("unpark", parked, { filter: {} }, refresh));
+  const parking = h("p", { class: "parking", hidden: true });
+  const deadLetters = deadLetterWatch(retry);
+  const finder = new Finder(() => queue, refresh);
+  const jobs = jobsCard(vhost, refresh, showMessages);
   const mayLook = may("read", vhost, name);
   const actions = h("div", { class: "actions" });
   const element = h(
@@ -67,6 +80,7 @@ export function page(vhost, name) {
     {},
     h("p", { class: "path" }, h("a", { href: link("queues") }, "Queues"), ` in virtual host ${vhost}`),
     h("header", { class: "title" }, h("h1", {}, name), actions),
+    parking,
     advice,
     h(
       "div",
@@ -77,7 +91,7 @@ export function page(vhost, name) {
     ),
     h("div", { class: "columns" }, publishers, consumers),
     h("div", { class: "columns" }, bindings, rules),
-    mayLook && [groups.element, unacked.element, messages.element],
+    mayLook && [groups.element, unacked.element, jobs.element, finder.element, messages.element],
   );
   /** @type {any} */
   let queue = {};
@@ -85,11 +99,15 @@ export function page(vhost, name) {
   let bound = [];
   /** @type {any[]} */
   let others = [];
+  /** @type {any} the parked queue of this one, or this one if it is a parked queue */
+  let parked;
+  /** @type {string | undefined} the latest job that had parked messages when `parked` was looked up */
+  let parkedBy;
   const again = async () => {
     await refresh();
-    if (mayLook) await Promise.all([groups, unacked, messages].map((it) => it.element.hidden || it.refresh()));
+    await showMessages();
   };
-  fill(actions, pause, queueActions(vhost, name, { queue: () => queue, refresh, again }));
+  fill(actions, pause, rate, unpark, queueActions(vhost, name, { queue: () => queue, refresh, again, retry }));
   for (const [card, title] of /** @type {const} */ ([
     [facts, "Messages"],
     [copies, "Replicas"],
@@ -99,6 +117,40 @@ export function page(vhost, name) {
     [rules, "Settings"],
   ])) {
     fill(card, h("h2", {}, title), loading());
+  }
+
+  /** Whether its leader responds to requests for messages and jobs. */
+  const isOpen = () => mayLook && !queue.exclusive && queue.state === "running" && queue.stale_since_ms === undefined;
+
+  async function showMessages() {
+    if (!mayLook) return;
+    deadLetters.expire();
+    if (isOpen()) deadLetters.update(queue);
+    // A search takes seconds in a long queue.
+    finder.refresh();
+    await Promise.all([groups, unacked, messages].map((it) => it.element.hidden || it.refresh()));
+  }
+
+  /** A lookup goes through the names of all queues. So one that finds nothing is only repeated for a new job. */
+  async function showParked() {
+    const original = parkedFrom(queue);
+    if (original !== undefined) parked = queue;
+    else if (parked || parkedBy !== jobs.lastParking()) {
+      const by = jobs.lastParking();
+      const found = await lookUp(`queues/${path(vhost)}`, parkedName(name));
+      [parked, parkedBy] = [found && parkedFrom(found) === name ? found : undefined, by];
+    }
+    parking.hidden = !parked;
+    unpark.hidden = !(parked?.messages > 0 && mayRun("unpark", vhost, parked.name));
+    if (parked) drawParking(parking, parked, original);
+  }
+
+  async function showJobs() {
+    if (queue.type === "stream") return;
+    // The job that unparks runs on the parked queue.
+    const hasOther = parked && parked.name !== name && may("read", vhost, parked.name);
+    if (isOpen()) await jobs.refresh(hasOther ? [name, parked.name] : [name]);
+    await showParked();
   }
 
   function showPublishers() {
@@ -125,6 +177,10 @@ export function page(vhost, name) {
     if (queue.messages_unacknowledged > 0) reveal(unacked);
     pause.hidden = queue.exclusive || queue.paused === undefined || !may("configure", vhost, name);
     fill(pause, queue.paused ? "Resume" : "Pause");
+    rate.hidden = pause.hidden || queue.paused;
+    fill(rate, queue.delivery_rate_limit ? "Change rate" : "Set rate");
+    finder.element.hidden = queue.exclusive;
+    if (isOpen()) deadLetters.update(queue);
     showPublishers();
     drawFacts(facts, queue);
     drawCopies(copies, queue);
@@ -154,10 +210,24 @@ export function page(vhost, name) {
   }
 
   async function refresh() {
-    const showMore = () => Promise.all([showRules(), drawAdvice(advice, queue)]);
+    const showMore = () => Promise.all([showRules(), drawAdvice(advice, queue), showJobs()]);
     await Promise.all([showQueue().then(showMore), showBindings()]);
   }
   return { element, refresh, title: name, start: learnRules };
+}
+
+/**
+ * Links a queue and its parked queue.
+ *
+ * @param {HTMLElement} line
+ * @param {any} parked
+ * @param {string} [original] its name, on the page of the parked queue
+ */
+function drawParking(line, parked, original) {
+  const to = (/** @type {string} */ name) => h("a", { href: link("queues", parked.vhost, name) }, name);
+  const held = parked.messages === undefined ? "Messages" : counted(parked.messages, "message");
+  if (original === undefined) fill(line, `${held} parked in `, to(parked.name), ".");
+  else fill(line, "It holds the parked messages of ", to(original), ".");
 }
 
 /**

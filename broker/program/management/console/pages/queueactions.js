@@ -1,13 +1,13 @@
-// The actions for one queue: publish, bind, move and retry messages, pause, purge, delete.
+// The actions for one queue: publish, bind, move and retry messages, pause, set a rate, purge, delete.
 
 import { path, post, remove } from "../api.js";
-import { ask, readObject } from "../dialogs.js";
+import { ask, readObject, readWhole, warn } from "../dialogs.js";
 import { h, link } from "../dom.js";
-import { counted, names } from "../format.js";
+import { counted, duration, names } from "../format.js";
 import { may } from "../session.js";
 import { rule } from "../settings.js";
 import { publishForm } from "./messages.js";
-import { move, retryAll } from "./moving.js";
+import { move } from "./moving.js";
 import { exchangeNames } from "./queues.js";
 
 /**
@@ -19,8 +19,9 @@ import { exchangeNames } from "./queues.js";
  * @param {() => any} page.queue the queue as it was shown last
  * @param {() => Promise<void>} page.refresh
  * @param {() => Promise<void>} page.again shows the messages again, too
+ * @param {HTMLElement} page.retry the button for dead letters, which the page shows only if there are some
  */
-export function queueActions(vhost, name, { queue, refresh, again }) {
+export function queueActions(vhost, name, { queue, refresh, again, retry }) {
   const where = `queues/${path(vhost, name)}`;
   const button = (/** @type {string} */ text, /** @type {() => void} */ act, kind = "") =>
     h("button", { type: "button", class: kind, onclick: act }, text);
@@ -30,7 +31,7 @@ export function queueActions(vhost, name, { queue, refresh, again }) {
     may("write", vhost, "amq.default") && button("Publish", () => publishForm(vhost, "amq.default", again, name)),
     may("write", vhost, name) && button("Add binding", () => bind(vhost, name, refresh)),
     reads && button("Move messages", () => move(place)),
-    reads && button("Retry dead letters", () => retryAll(place)),
+    reads && retry,
     reads && button("Purge", () => purge(where, queue(), again), "destroys"),
     may("configure", vhost, name) && button("Delete", () => drop(where, queue()), "destroys"),
   ];
@@ -80,23 +81,84 @@ function purge(where, queue, again) {
 }
 
 /**
+ * @param {number} [rate]
+ * @returns {import("../dialogs.js").Field}
+ */
+const rateField = (rate) => ({
+  name: "rate",
+  label: "Rate",
+  kind: "number",
+  value: String(rate ?? ""),
+  hint: "Messages a second, over all consumers. Empty: no limit.",
+});
+
+/**
+ * Resumes a queue at a rate. Without one, it delivers at full speed.
+ *
+ * @param {any} queue
+ * @param {string} written the rate
+ * @param {() => Promise<void>} again
+ */
+async function resume({ vhost, name, paused }, written, again) {
+  const [where, rate] = [`holdfast/queues/${path(vhost, name)}`, readWhole(written, "The rate")];
+  if (rate === undefined) {
+    await post(`${where}/resume`);
+    await again();
+    return `Queue ${name} delivers ${paused ? "again" : "at full speed"}.`;
+  }
+  const { seconds, warnings } = await post(`${where}/resume-at-rate`, { rate });
+  warn(warnings);
+  await again();
+  const backlog = seconds > 0 ? ` Its backlog takes about ${duration(seconds * 1000)}.` : "";
+  return `Queue ${name} delivers at most ${counted(rate, "message")} a second.${backlog}`;
+}
+
+/**
  * Pauses a queue's deliveries, or resumes them if they are paused.
  *
  * @param {any} queue
  * @param {() => Promise<void>} again
  */
-export function pauseOrResume({ vhost, name, paused, messages_ready: ready }, again) {
+export function pauseOrResume(queue, again) {
+  const { vhost, name, paused, messages_ready: ready, delivery_rate_limit: limit } = queue;
+  if (paused) {
+    ask({
+      title: `Resume ${name}?`,
+      text: `Consumers get its ${counted(ready ?? 0, "ready message")}.`,
+      action: "Resume deliveries",
+      fields: [rateField()],
+      act: ({ rate = "" }) => resume(queue, rate, again),
+    });
+    return;
+  }
   ask({
-    title: `${paused ? "Resume" : "Pause"} ${name}?`,
-    text: paused
-      ? `Consumers get its ${counted(ready ?? 0, "ready message")}.`
-      : "Consumers keep what they have, and get no more until you resume it. Publishing goes on, and TTLs and length limits still drop messages.",
-    action: paused ? "Resume deliveries" : "Pause deliveries",
+    title: `Pause ${name}?`,
+    text: [
+      "Consumers keep what they have, and get no more until you resume it. Publishing goes on, and TTLs and length limits still drop messages.",
+      limit && " This removes its rate.",
+    ],
+    action: "Pause deliveries",
     act: async () => {
-      await post(`holdfast/queues/${path(vhost, name)}/${paused ? "resume" : "pause"}`);
+      await post(`holdfast/queues/${path(vhost, name)}/pause`);
       await again();
-      return `Queue ${name} ${paused ? "delivers again" : "is paused"}.`;
+      return `Queue ${name} is paused.`;
     },
+  });
+}
+
+/**
+ * Sets, changes or removes the delivery rate of a queue that is not paused.
+ *
+ * @param {any} queue
+ * @param {() => Promise<void>} again
+ */
+export function setRate(queue, again) {
+  ask({
+    title: `Delivery rate of ${queue.name}`,
+    text: "The rate stays until you remove it, or pause the queue. Publishing is not slowed down.",
+    action: "Apply",
+    fields: [rateField(queue.delivery_rate_limit)],
+    act: ({ rate = "" }) => resume(queue, rate, again),
   });
 }
 

@@ -3,11 +3,11 @@
 import { get, mustBeNew, path, put } from "../api.js";
 import { ask, readObject, suggest } from "../dialogs.js";
 import { h, link, named } from "../dom.js";
-import { ageOfFigures, count, counted, duration, perSecond } from "../format.js";
+import { ageOfFigures, count, counted, duration, perSecond, size } from "../format.js";
 import { stateOf } from "../majority.js";
 import { declares } from "../session.js";
-import { refusesPublishers, rule } from "../settings.js";
-import { RemoteTable } from "../table.js";
+import { parkedFrom, refusesPublishers, rule } from "../settings.js";
+import { numberColumn, RemoteTable } from "../table.js";
 
 /**
  * Returns the names of a virtual host's queues, for lists in forms.
@@ -42,6 +42,7 @@ export function features(queue) {
   if (rule(queue, "message-ttl") !== undefined) words.push("TTL");
   if (rule(queue, "dead-letter-exchange") !== undefined) words.push("DLX");
   if (queue.arguments?.["x-message-group-by"]) words.push("groups");
+  if (parkedFrom(queue) !== undefined) words.push("parked");
   if (queue.policy) words.push(queue.policy);
   return words.map((word) => h("span", { class: "tag" }, named(word)));
 }
@@ -57,10 +58,16 @@ export function state(queue) {
   if (found === "leaderless") return [tag("bad", "no leader")];
   if (found === "slow") return [tag("warn", `${queue.leader} is slow to respond`), h("small", {}, ageOfFigures(queue))];
   const missing = (queue.members?.length ?? 0) - (queue.online?.length ?? 0);
-  const paused = queue.paused ? [tag("warn", "paused"), " "] : [];
-  if (refusesPublishers(queue)) return [...paused, tag("bad", "full")];
-  if (missing > 0) return [...paused, tag("warn", `${counted(missing, "replica")} missing`)];
-  return queue.paused ? paused : [tag("good", "running")];
+  const tags = [
+    queue.paused && tag("warn", "paused"),
+    queue.delivery_rate_limit && tag("warn", `limited to ${perSecond(queue.delivery_rate_limit)}`),
+    refusesPublishers(queue)
+      ? tag("bad", "full")
+      : missing > 0 && tag("warn", `${counted(missing, "replica")} missing`),
+  ].filter(Boolean);
+  if (tags.length === 0) tags.push(tag("good", "running"));
+  if (queue.job_state) tags.push(tag(queue.job_state === "paused" ? "warn" : "", `job ${queue.job_state}`));
+  return tags.flatMap((it, at) => (at === 0 ? [it] : [" ", it]));
 }
 
 export function page() {
@@ -98,6 +105,7 @@ export function page() {
       number("Ready", "messages_ready"),
       number("Unacked", "messages_unacknowledged"),
       number("Dead letters", "messages_dlx"),
+      numberColumn("Size", "message_bytes", size),
       {
         title: "Oldest",
         sort: "oldest_message_age_ms",
@@ -106,12 +114,13 @@ export function page() {
       },
       rate("In", "publish"),
       rate("Out", "deliver_get"),
+      rate("Redelivered", "redeliver"),
       number("Consumers", "consumers"),
     ],
   });
   if (declares()) table.tools.append(h("button", { type: "button", class: "main", onclick: declare }, "New queue"));
   return {
-    element: h("div", {}, h("h1", {}, "Queues"), table.element),
+    element: h("div", { class: "dense" }, h("h1", {}, "Queues"), table.element),
     refresh: () => table.refresh(),
     title: "Queues",
   };
