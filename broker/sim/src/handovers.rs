@@ -56,13 +56,26 @@ pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<Summ
 /// A leader may reject the request, for example if its successor is behind.
 fn hand_over_queues(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
     for member in 0..MEMBERS {
-        let views = world.processes[member].running.iter().flat_map(Running::views);
-        let led: Vec<_> = views.filter(|view| view.leading && view.group != RaftGroupId::META).collect();
-        for view in led {
-            let successor = (member + 1 + rng.index(MEMBERS - 1)) % MEMBERS;
-            let to = world.processes[successor].name.clone();
-            world.admin_request(member, AdminAction::Transfer { group: view.group, to })?;
+        for group in led_queues(world, member) {
+            hand_over(world, member, group, rng)?;
         }
     }
     Ok(())
+}
+
+pub(crate) fn hand_over_one_queue(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
+    let member = rng.index(MEMBERS);
+    let led = led_queues(world, member);
+    led.get(rng.index(led.len())).map_or(Ok(()), |group| hand_over(world, member, *group, rng))
+}
+
+fn led_queues(world: &World, member: usize) -> Vec<RaftGroupId> {
+    let views = world.processes[member].running.iter().flat_map(Running::views);
+    views.filter(|view| view.leading && view.group != RaftGroupId::META).map(|view| view.group).collect()
+}
+
+fn hand_over(world: &mut World, member: usize, group: RaftGroupId, rng: &mut Rng) -> Result<(), Violation> {
+    let successor = (member + 1 + rng.index(MEMBERS - 1)) % MEMBERS;
+    let to = world.processes[successor].name.clone();
+    world.admin_request(member, AdminAction::Transfer { group, to }).map(drop)
 }

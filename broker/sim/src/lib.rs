@@ -26,6 +26,7 @@
 //! | `shovels` | two clusters, which shovels and federation join: each message arrives exactly once |
 //! | `streams` | streams with readers and named consumers, also after restores and recoveries: an offset names one message |
 //! | `kafka` | Kafka clients: idempotent and transactional producers, consumer groups and compaction, also after restores |
+//! | `jobs` | jobs that park, move and delete messages, and a delivery rate, also after restores: nothing is lost or repeated |
 //! | `full_members` | volumes that are 80 % live: each replica catches up, each alarm ends, and health is true |
 //! | `overload` | members whose work takes time, and a fleet of devices: the cluster recovers once the load falls |
 //! | `slow_members` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
@@ -61,6 +62,7 @@ mod full_members;
 mod handovers;
 pub mod invariants;
 mod jms_prefetch_release;
+pub mod jobs;
 pub mod kafka;
 pub mod membership;
 pub mod minimize;

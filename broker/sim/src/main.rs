@@ -12,8 +12,8 @@ use holdfast_sim::run_plan::{PlanSubset, Profile};
 use holdfast_sim::seed_runner::{Campaign, mutants, sim_faults};
 use std::process::ExitCode;
 
-/// One seed of `clients` is run for this many seeds of `mixed`.
-const CLIENTS_SHARE: u64 = 4;
+/// By default these profiles follow `mixed`, each with one seed for so many of `mixed`.
+const SHARES: [(Profile, u64); 2] = [(Profile::Clients, 4), (Profile::Jobs, 4)];
 
 /// What is simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -52,6 +52,8 @@ enum ProfileName {
     Shovels,
     /// Streams with readers and named consumers, also after restores and recoveries. An offset must name one message.
     Streams,
+    /// Jobs park, move and delete messages, and a queue has a delivery rate, also after restores and promotions.
+    Jobs,
     /// Kafka's producers, consumer groups and compacted topics, also after restores and recoveries.
     Kafka,
     /// Kafka's transactions under the same faults. Each is visible as a whole or not at all.
@@ -97,7 +99,7 @@ struct Arguments {
     /// Plant a bug. The run then succeeds if a seed finds the bug. The default profile is the one that looks for it.
     #[arg(long)]
     mutation: Option<String>,
-    /// What to simulate. Default: `mixed`, and then a quarter as many seeds of `clients`.
+    /// What to simulate. Default: `mixed`, and then a quarter as many seeds of `clients` and of `jobs`.
     #[arg(long, value_enum)]
     profile: Option<ProfileName>,
     /// Simulate one fault of the fault list, by its number.
@@ -169,6 +171,7 @@ impl Arguments {
             (None, Some(ProfileName::Kafka)) => Profile::Kafka,
             (None, Some(ProfileName::Transactions)) => Profile::Transactions,
             (None, Some(ProfileName::Streams)) => Profile::Streams,
+            (None, Some(ProfileName::Jobs)) => Profile::Jobs,
             (None, Some(ProfileName::Full)) => Profile::Full,
             (None, Some(ProfileName::Alarms)) => Profile::Alarms,
             (None, None) => mutation.map_or(Profile::Mixed, Mutation::profile),
@@ -219,6 +222,7 @@ impl Arguments {
             | ProfileName::Handovers
             | ProfileName::Archive
             | ProfileName::Streams
+            | ProfileName::Jobs
             | ProfileName::Kafka
             | ProfileName::Full
             | ProfileName::Alarms
@@ -256,16 +260,16 @@ fn main() -> ExitCode {
         one(&arguments, seed, mutation)
     } else {
         let run = arguments.run(0, mutation);
-        arguments.campaign().run_profile(&run) && (arguments.names_runs() || of_clients(&arguments))
+        arguments.campaign().run_profile(&run) && (arguments.names_runs() || of_shares(&arguments))
     };
     if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Runs the seeds of the profile `clients`, which by default follow those of `mixed`.
-fn of_clients(arguments: &Arguments) -> bool {
-    let seeds = arguments.seeds.div_ceil(CLIENTS_SHARE);
-    let campaign = Campaign { seeds, min_per_minute: 0, ..arguments.campaign() };
-    campaign.run_profile(&Run::new(Profile::Clients, 0))
+fn of_shares(arguments: &Arguments) -> bool {
+    SHARES.into_iter().all(|(profile, share)| {
+        let campaign = Campaign { seeds: arguments.seeds.div_ceil(share), min_per_minute: 0, ..arguments.campaign() };
+        campaign.run_profile(&Run::new(profile, 0))
+    })
 }
 
 fn one(arguments: &Arguments, seed: u64, mutation: Option<Mutation>) -> bool {

@@ -198,6 +198,16 @@ mutations! {
     SearchNotTakenOver,
     /// The drain of a consumer with a selector ends before the queue was searched.
     DrainedBeforeSearch,
+    /// A queue delivers faster than its delivery rate.
+    RateIgnored,
+    /// A target stores the messages of a round that it has closed.
+    ClosedRoundStores,
+    /// A job removes all messages of a round, also those that its target has refused.
+    UnstoredMessagesRemoved,
+    /// A message that a job has marked returns to its place.
+    MarkedMessageReturns,
+    /// A job that is cancelled does not wait for its open round.
+    CancelledWithOpenRound,
     /// A returned message is delivered again at once, although its queue delays returned messages.
     RetriedAtOnce,
     /// A queue with deduplication stores duplicates.
@@ -418,6 +428,11 @@ impl Mutation {
             | Self::HighestAckStored
             | Self::ReaderPrefetchIgnored
             | Self::StreamNotWarnedOf => Profile::Streams,
+            Self::RateIgnored
+            | Self::ClosedRoundStores
+            | Self::UnstoredMessagesRemoved
+            | Self::MarkedMessageReturns
+            | Self::CancelledWithOpenRound => Profile::Jobs,
             Self::SlowLeaderStays
             | Self::BalancedToSlowMember
             | Self::SlowWithoutComparison

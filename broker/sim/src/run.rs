@@ -104,6 +104,7 @@ impl Run {
         in_world(self.seed, self.mutation, &mut rng, &plan, live, |world, rng| match self.profile {
             Profile::Kafka | Profile::Transactions => crate::kafka::play(world, &plan, self.seed, rng),
             Profile::Streams => crate::streams::play(world, &plan, self.seed, rng),
+            Profile::Jobs => crate::jobs::play(world, &plan, self.seed, rng),
             Profile::Overload => crate::overload::play(world, &plan, self.seed, rng),
             Profile::Slow => crate::slow_members::play(world, &plan, self.seed, rng),
             Profile::Full => crate::full_members::play(world, &plan, rng),

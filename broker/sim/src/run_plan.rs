@@ -45,6 +45,8 @@ pub enum Profile {
     Shovels,
     /// Streams, also after restores and recoveries.
     Streams,
+    /// Jobs park, move and delete messages, and a queue has a delivery rate, also after restores and promotions.
+    Jobs,
     /// Kafka clients, also after restores and recoveries.
     Kafka,
     /// The same with transactional producers.
@@ -172,6 +174,7 @@ impl Profile {
             Self::Transactions => crate::kafka::plan_with_transactions(seed, &mut rng),
             Self::Kafka => crate::kafka::plan(seed, &mut rng),
             Self::Streams => crate::streams::plan(seed, &mut rng),
+            Self::Jobs => crate::jobs::plan(seed, &mut rng),
             Self::Full => crate::full_members::plan(seed, &mut rng),
             Self::Alarms => crate::disk_alarms::plan(),
             Self::Fault(number) => faults::plan(number, &mut rng),
@@ -204,6 +207,7 @@ impl Profile {
             Self::Kafka => "--profile kafka".to_owned(),
             Self::Transactions => "--profile transactions".to_owned(),
             Self::Streams => "--profile streams".to_owned(),
+            Self::Jobs => "--profile jobs".to_owned(),
             Self::Full => "--profile full".to_owned(),
             Self::Alarms => "--profile alarms".to_owned(),
             Self::Fault(number) => format!("--fault {number}"),

@@ -143,6 +143,7 @@ impl Campaign {
             Profile::Kafka => "sim PROFILE=kafka",
             Profile::Transactions => "sim PROFILE=transactions",
             Profile::Streams => "sim-streams",
+            Profile::Jobs => "sim-jobs",
             Profile::Full => "sim-full",
             Profile::Alarms => "sim PROFILE=alarms",
             _ => "sim",

@@ -2,8 +2,9 @@
 //! standby cluster take over.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
-use holdfast_archive::{ArchiveOwnership, Head, Promotion, TOLERANCE_MS, Target};
+use holdfast_archive::{ArchiveOwnership, FencingRecord, Head, Promotion, TOLERANCE_MS, Target};
 use holdfast_machines::Machine;
 use holdfast_recovery::restore::ArchiveRestore;
 
@@ -171,12 +172,51 @@ fn has_reported_gaps(world: &World, archived: &ArchiveEnvironment) -> bool {
     })
 }
 
-/// One standby claims the archive, and the former primary stops for good. The point of a switchover, or the end of the
-/// tail after a failover, has all that clients were ever told. The successor serves what its point has.
+/// The standby that has claimed the archive, before its bootstrap.
+struct Successor {
+    disk: SimDisk,
+    restore: ArchiveRestore<SimDisk>,
+    claim: FencingRecord,
+}
+
+/// A standby takes over, and serves what its point has.
 ///
 /// # Errors
 /// What does not hold.
 pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
+    let Successor { disk, restore, claim } = await_successor(world)?;
+    archived(world)?.begin_cluster(disk, restore, Some(claim.promotion), plan)?;
+    Ok(Summary {
+        points: archived(world)?.checker.points.len() as u64,
+        confirmed: world.ledgers.values().map(Ledger::confirmed_count).sum(),
+        leaderships: world.invariants.leaderships(),
+        starts: world.processes.iter().map(|process| process.life).sum(),
+        steps: world.steps,
+        virtual_us: world.now_us,
+        ..Summary::default()
+    })
+}
+
+/// A standby takes over. Returns its disk, and if its point is exact, the virtual times whose state it may have.
+///
+/// # Errors
+/// What does not hold.
+pub(crate) fn promoted_disk(world: &mut World) -> Result<(SimDisk, Option<RangeInclusive<u64>>), Violation> {
+    let Successor { disk, restore, claim } = await_successor(world)?;
+    let now_us = world.now_us;
+    let ArchiveEnvironment { checker, rng, .. } = archived(world)?;
+    restore.finish(&new_cluster(rng), Some(claim.promotion)).map_err(Violation::of)?;
+    let is_exact = checker.points.get(&claim.point.point).is_some_and(|point| point.is_exact);
+    let moments = match claim.promotion {
+        Promotion::Switchover => now_us..=now_us,
+        _ => checker.moments_of(claim.point, now_us),
+    };
+    Ok((disk, is_exact.then_some(moments)))
+}
+
+/// One standby claims the archive, and the former primary stops for good. The point of a switchover, or the end of the
+/// tail after a failover, has all that clients were ever told.
+fn await_successor(world: &mut World) -> Result<Successor, Violation> {
     crate::fault_injection::heal(world);
     world.resume_all()?;
     let ArchiveEnvironment { desired, standbys, .. } = archived(world)?;
@@ -198,14 +238,6 @@ pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Viola
     // Goes on for a while, to notice clients that are still served, and a second claim.
     let end = world.now_us + 2 * SECOND_US;
     while world.step(end)? {}
-    let mut summary = Summary {
-        confirmed: world.ledgers.values().map(Ledger::confirmed_count).sum(),
-        leaderships: world.invariants.leaderships(),
-        starts: world.processes.iter().map(|process| process.life).sum(),
-        steps: world.steps,
-        virtual_us: world.now_us,
-        ..Summary::default()
-    };
     let archived = archived(world)?;
     let head = archived.verify()?;
     let winner = archived.standbys.iter_mut().find(|standby| standby.won.is_some()).ok_or("nobody has won")?;
@@ -228,9 +260,7 @@ pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Viola
     if restore.point() != Some(claim.point) {
         return Err(Violation(format!("the successor has {:?}, and has claimed {:?}", restore.point(), claim.point)));
     }
-    archived.begin_cluster(disk, restore, Some(claim.promotion), plan)?;
-    summary.points = archived.checker.points.len() as u64;
-    Ok(summary)
+    Ok(Successor { disk, restore, claim })
 }
 
 impl ArchiveEnvironment {

@@ -24,7 +24,7 @@ mod standby;
 
 pub use fault_plan::{ArchiveFault, ArchivePlan};
 pub(crate) use fault_plan::{SMALL_DISK_BYTES, plan};
-pub(crate) use final_checks::{earlier_and_last, has_successor, restore, take_over};
+pub(crate) use final_checks::{earlier_and_last, has_successor, promoted_disk, restore, take_over};
 pub use object_store::{Caller, StoreFault};
 pub(crate) use operator::{heal, inject, reconcile};
 

@@ -212,7 +212,7 @@ impl PointChecker {
     }
 
     /// The virtual times at which a point with this time may have been made.
-    fn moments_of(&self, point: PointRef, now_us: u64) -> RangeInclusive<u64> {
+    pub(super) fn moments_of(&self, point: PointRef, now_us: u64) -> RangeInclusive<u64> {
         let at_us = point.time_ms.saturating_sub(EPOCH_MS) * 1000;
         match self.clocks {
             Clocks::Right => at_us..=at_us + 999,

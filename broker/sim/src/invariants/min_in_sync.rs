@@ -93,6 +93,7 @@ fn messages_in(group: u64, payload: &bytes::Bytes) -> Vec<MessageId> {
             QueueCommand::Publish { message, .. }
             | QueueCommand::Offer { message, .. }
             | QueueCommand::OfferMoved { message, .. }
+            | QueueCommand::StoreForJob { message, .. }
             | QueueCommand::Survivor { message, .. }
             | QueueCommand::Forward { message, .. }
             | QueueCommand::PublishOnce { message, .. } => decode_body(&message.body),

@@ -27,12 +27,14 @@
 //! | `rpc_client`, `rpc_server` | some ask, and get the answers without a queue; others answer |
 //! | `dead_letters` | dead letters with several targets |
 //! | `stream_writer`, `stream_reader`, `named_stream_consumer` | clients of streams, which share a history ([`crate::streams`]) |
+//! | `clients_among_jobs` | a publisher and consumers whose messages jobs take, which share a history ([`crate::jobs`]) |
 //! | `kafka` | Kafka clients, which share a history ([`crate::kafka`]) |
 //! | `shared_routing_model` | what is known of routes and answers by all clients together |
 
 pub mod amqp_api;
 mod amqp_connection;
 mod amqp_transactions;
+mod clients_among_jobs;
 mod consumer_prefetch;
 mod consumer_timeout;
 mod dead_letters;
@@ -123,6 +125,10 @@ pub enum Program {
     StreamWorker,
     /// Reads all streams at the end of the run.
     StreamAuditor,
+    /// Publishes the messages that jobs select.
+    PublisherForJobs,
+    /// Consumes from a source or a target of jobs.
+    ConsumerAmongJobs(crate::jobs::queues::Queue),
     /// Speaks Kafka's protocol.
     Kafka(kafka::KafkaRole),
     /// Reads a partition with Kafka transactions over AMQP.
@@ -167,6 +173,10 @@ impl ModelClient {
             Program::StreamRelay => Box::pin(StreamClient { amqp, shared_model }.live(stream_reader::relay)),
             Program::StreamWorker => {
                 Box::pin(StreamClient { amqp, shared_model }.live(named_stream_consumer::work_a_while))
+            }
+            Program::PublisherForJobs => Box::pin(clients_among_jobs::Client { amqp, shared_model }.publish()),
+            Program::ConsumerAmongJobs(queue) => {
+                Box::pin(clients_among_jobs::Client { amqp, shared_model }.consume(queue))
             }
             Program::TransactionWatcher => Box::pin(kafka::read_committed::watch(amqp, shared_model)),
             Program::Kafka(part) => Box::pin(kafka::Client::new(amqp, shared_model).live(part)),

@@ -53,6 +53,7 @@ pub struct SharedModel {
     has_answerer: bool,
     pub relay: Relay,
     pub streams: crate::streams::history_checker::StreamHistory,
+    pub jobs: crate::jobs::history_checker::JobHistory,
     pub kafka: crate::kafka::history_checker::KafkaHistory,
 }
 

@@ -79,6 +79,11 @@ impl Backups {
         Ok(())
     }
 
+    /// When the backup under way was requested.
+    pub fn asked_us(&self) -> Option<u64> {
+        self.asked.as_ref().map(|asked| asked.at_us)
+    }
+
     /// Removes the holds of the present backup.
     pub fn release(&self, world: &World) {
         for process in &world.processes {
@@ -113,7 +118,7 @@ pub(crate) fn take(world: &mut World) -> Result<Backup, Violation> {
 }
 
 /// Copies the holds of two members, which together have every group.
-fn copy(world: &World, id: &str, required: RequiredState) -> Result<Backup, Violation> {
+pub(crate) fn copy(world: &World, id: &str, required: RequiredState) -> Result<Backup, Violation> {
     let holds = || world.processes.iter().filter_map(|it| Some((&it.name, it.disk.open_hold(id).ok()?)));
     let file = holds().find_map(|(_, hold)| read_file(&hold, MANIFEST).ok());
     let manifest = Manifest::from_file(&file.ok_or("a barrier succeeded, and no member has its manifest")?)

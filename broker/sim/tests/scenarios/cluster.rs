@@ -108,6 +108,14 @@ fn selectors_and_repeated_bindings_hold_through_handovers_and_lag() {
     passes(Profile::Handovers, 1);
 }
 
+/// Without faults, across a restore, in a storm, and across a switchover.
+#[test]
+fn jobs_lose_and_repeat_nothing_and_a_rate_holds() {
+    for seed in [1, 3, 5, 6] {
+        passes(Profile::Jobs, seed);
+    }
+}
+
 /// Faults of all kinds, and a restore.
 #[test]
 fn kafka_transactions_are_visible_whole_or_not_at_all() {
