@@ -27,6 +27,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("prometheus")]
 # It must reach the shell as one word.
 POISONED = "bills'; echo $HOME"
 CLIENT = "guest@127.0.0.1"
+GOOD = [str(number).encode() for number in range(1000)]
+# What the consumers of the queues with a bad message have acknowledged.
+LEDGER: dict[str, list[bytes]] = {POISONED: [], "loop": []}
 
 
 class Applications:
@@ -44,19 +47,27 @@ class Applications:
 
     def crash_on_a_message(self, stop: Event) -> None:
         self.cluster.declare("/", POISONED)
-        self.cluster.publish("/", POISONED, ["bad", *["good"] * 100])
+        self.cluster.publish("/", POISONED, [b"bad", *GOOD])
         while not stop.wait(1):
             with self.cluster.channel() as channel:
                 channel.basic_qos(prefetch_count=1)
-                next(channel.consume(POISONED, inactivity_timeout=1))
+                for method, _, body in itertools.takewhile(lambda it: it[2] in GOOD, channel.consume(POISONED, inactivity_timeout=5)):
+                    channel.basic_ack(method.delivery_tag)
+                    LEDGER[POISONED].append(body)
                 channel.close()
 
     def requeue_in_a_loop(self, stop: Event) -> None:
         self.cluster.declare("/", "loop")
-        self.cluster.publish("/", "loop", ["bad"])
+        self.cluster.publish("/", "loop", [b"bad", *GOOD])
         with self.cluster.channel() as channel:
-            for method, _, _ in itertools.takewhile(lambda _: not stop.wait(0.02), channel.consume("loop", inactivity_timeout=1)):
-                channel.basic_nack(method.delivery_tag)
+            channel.basic_qos(prefetch_count=1)
+            for method, _, body in itertools.takewhile(lambda _: not stop.is_set(), channel.consume("loop", inactivity_timeout=1)):
+                if body in GOOD:
+                    channel.basic_ack(method.delivery_tag)
+                    LEDGER["loop"].append(body)
+                elif body:
+                    stop.wait(0.02)
+                    channel.basic_nack(method.delivery_tag)
 
     def outrun_a_group(self, stop: Event) -> None:
         self.create_topic("clicks", **{"retention.bytes": str(1 << 20)})
@@ -128,13 +139,19 @@ def watch(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Watch]:
             yield watch
 
 
+def parking_ends_the_loop(watch: Watch, queue: str, next_step: str) -> None:
+    assert "1 message parked" in watch.paste(next_step)
+    watch.wait("the end", lambda: ("redelivery-loop", queue) not in watch.findings and len(LEDGER[queue]) >= len(GOOD))
+    assert LEDGER[queue] == GOOD and watch.broker.ready("/", queue) == 0
+    assert watch.broker.take("/", f"{queue}.parked", 1)[0].body == b"bad"
+
+
 class TestAllAtOnce:
     def test_1_a_message_crashes_its_consumer(self, watch: Watch) -> None:
         assert watch.named("redelivery-loop", POISONED, alerts=True)["client"]["connection"]
         annotations = watch.alerts["redelivery-loop", POISONED]["annotations"]
         assert POISONED in annotations["summary"] and "#redelivery-loop" in annotations["description"]
-        watch.paste(annotations["next_step"].removeprefix("kubectl exec -n shop svc/orders -- "))
-        assert watch.broker.api("GET", "queues", "/", POISONED)["paused"]
+        parking_ends_the_loop(watch, POISONED, annotations["next_step"].removeprefix("kubectl exec -n shop svc/orders -- "))
 
     def test_2_a_message_is_requeued_in_a_loop(self, watch: Watch) -> None:
         finding = watch.named("redelivery-loop", "loop", alerts=True)
@@ -192,12 +209,13 @@ class TestAllAtOnce:
         severities = [it["severity"] for it in watch.findings.values()]
         assert severities == sorted(severities, key=["critical", "warning", "notice"].index)
         assert "stuck-consumer" in watch.paste("rabbitmqctl list_findings")
+        park = watch.findings["redelivery-loop", "loop"]["next_step"]
         watch.paste("""rabbitmqctl set_global_parameter findings '[{"pattern": "^loop$", "mute": ["all"]}]'""")
         watch.wait("the mute", lambda: ("redelivery-loop", "loop") not in watch.findings)
         assert "loop\ttrue" in watch.paste("rabbitmqctl list_findings --muted name muted")
+        parking_ends_the_loop(watch, "loop", park)
         for finding in watch.findings.values():
-            if "pause_queue" not in finding["next_step"]:
-                watch.paste(finding["next_step"])
+            watch.paste(finding["next_step"])
 
 
 class Publisher:
