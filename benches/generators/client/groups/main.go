@@ -32,6 +32,7 @@ var (
 	ordered   = flag.Bool("ordered", false, "fail if a message overtakes another of its group")
 	selectors = flag.Bool("selectors", false, "each consumer selects the group with its number")
 	jms       = flag.Bool("jms", false, "the header is JMSXGroupID, and consumers ask for JMS groups")
+	drain     = flag.Bool("drain", false, "only consume, from a backlog")
 	header    = "group"
 )
 
@@ -120,7 +121,9 @@ func main() {
 	for number, channel := range channels[1:] {
 		go consume(channel, argumentsOf(number), latest, &consumed, consuming.Done)
 	}
-	publish(channels[0], &consumed)
+	if !*drain {
+		publish(channels[0], &consumed)
+	}
 	consuming.Wait()
 	fmt.Println(time.Since(began).Seconds())
 }
