@@ -115,7 +115,9 @@ impl Queue {
         if self.deadline_ms().unwrap_or_default() != self.noted_deadline_ms {
             return Err(format!("its deadline is {:?}, and {} is noted", self.deadline_ms(), self.noted_deadline_ms));
         }
-        self.check_job()?;
+        if !self.job_agrees_with_messages() {
+            return Err("its job does not agree with its messages".into());
+        }
         self.taken_by_job().try_for_each(|message| place(id, message, "taken by a job"))?;
         if self.deduplication_index.len() > self.ready.len() + unacked as usize + self.taken_by_job().count() {
             return Err("it knows more values than it has messages".to_owned());

@@ -292,14 +292,13 @@ impl Queue {
         }
     }
 
-    pub(in crate::queue) fn check_job(&self) -> Result<(), String> {
-        let Some(job) = self.job() else { return Ok(()) };
+    pub(in crate::queue) fn job_agrees_with_messages(&self) -> bool {
+        let Some(job) = self.job() else { return true };
         let unacked = self.consumers.values().flat_map(|consumer| consumer.unacked.iter());
         let mut in_round = job.open_round.iter().flatten().flat_map(|part| &part.messages);
-        let is_right = unacked.filter(|one| job.marked.contains(&one.message.at)).count() == job.marked.len()
+        unacked.filter(|one| job.marked.contains(&one.message.at)).count() == job.marked.len()
             && in_round.all(|at| job.has_taken(at))
-            && job.taken.iter().map(|message| u64::from(message.size)).sum::<u64>() == job.taken_bytes;
-        is_right.then_some(()).ok_or_else(|| format!("job {} does not agree with its messages", job.summary.id))
+            && job.taken.iter().map(|message| u64::from(message.size)).sum::<u64>() == job.taken_bytes
     }
 }
 
