@@ -14,6 +14,7 @@ from suites.groups import CONSUMERS, Queue, new_cluster, new_queue
 
 PATIENCE_S = 900
 QUIET_S = 5
+NO_RATE = 1_000_000
 
 
 @dataclass(frozen=True)
@@ -39,7 +40,7 @@ def beside(other: Queue, work: Callable[[], object]) -> Phase:
 def park_half(queue: Queue, rate: int) -> None:
     api = Broker("ours", [], [queue.members.described[0]["management"]], Path())
     jobs = "holdfast", "queues", "/", queue.name, "jobs"
-    api.api("POST", *jobs, body={"action": "park", "selector": f"group = '{1:036}'", "rate": rate or None})
+    api.api("POST", *jobs, body={"action": "park", "selector": f"group = '{1:036}'", "rate": rate if rate < NO_RATE else None})
     until("the job's end", lambda: api.api("GET", *jobs)[0]["state"] == "done", PATIENCE_S)
 
 
@@ -76,6 +77,6 @@ def park(given: Given, folder: Path) -> None:
 OPTIONS = [
     Option("rounds", 3, "each with a new queue"),
     Option("messages", 1_000_000, "in the queue"),
-    Option("rate", 0, "of the job, in messages a second; 0 is none"),
+    Option("rate", NO_RATE, "of the job, in messages a second; the default is none"),
 ]
 SUITE = Suite.of(__doc__, [park], OPTIONS)
