@@ -22,6 +22,7 @@ pub mod queue;
 mod router;
 pub mod selector;
 mod snapshot;
+mod suspended_expiration;
 pub mod tenant_memory_accounts;
 pub mod time;
 mod version;

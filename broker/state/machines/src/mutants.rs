@@ -107,6 +107,16 @@ pub enum Mutant {
     RateIgnored,
     /// A target stores the messages of a round that it has closed.
     ClosedRoundStores,
+    /// History takes the messages that a job has moved or deleted for acknowledged ones.
+    MovedCalledAcknowledged,
+    /// History does not notice that a Kafka transaction is aborted.
+    AbortForgottenByHistory,
+    /// After a hole in the archive, history lists the messages again that it knew before.
+    KnownMessagesListedAgain,
+    /// History does not report a hole in the archive.
+    HoleUnreported,
+    /// History loses the end of a message that has waited for long.
+    LateEndForgotten,
     /// A job removes all messages of a round, also those that its target has refused.
     UnstoredMessagesRemoved,
     /// A message that a job has marked returns to its place.

@@ -222,6 +222,8 @@ impl MachineVersion {
     pub const FINDINGS: MachineVersion = MachineVersion(14);
     /// Adds jobs, searches for messages, parked queues and delivery rates.
     pub const JOBS: MachineVersion = MachineVersion(14);
+    /// Adds the queues and streams of replays, which no policy empties.
+    pub const REPLAYS: MachineVersion = MachineVersion(14);
     /// Limits may have a rate of bytes read and one of new producers, and Kafka's requests may set quotas.
     pub const CLIENT_QUOTAS: MachineVersion = MachineVersion(14);
     /// Adds [`crate::meta::MetaCommand::PutUserAndDisconnect`].

@@ -302,7 +302,7 @@ impl MetaMachine {
                 let placement = Placement::Transient { owner: Owner { member: MemberId(0), boot: session.boot } };
                 let (durable, exclusive) = (true, None);
                 let asked = QueueInfo { vhost, name, durable, exclusive, auto_delete, arguments, placement };
-                self.declare_queue(meta, asked, Declarer { session, silent: &silent, siblings: None }, changes)
+                self.declare_queue(meta, asked, Declarer { session, silent: &silent, ..Declarer::default() }, changes)
             }
             MetaCommand::Charged { charged } => self.run_charged(meta, *charged, changes),
             MetaCommand::Free { kind, vhost, user } => self.free(kind, &vhost, user.as_deref(), changes),

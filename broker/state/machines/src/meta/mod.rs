@@ -103,4 +103,5 @@ pub use topology::queue_types::{Capabilities, QueueType, UnknownDefaultType};
 pub use topology::queues::{ArgumentType, queue_settings};
 pub use topology::refuse_publishes_before_delete::ClosedQueues;
 pub use topology::repeated_declarations::RepeatedDeclaration;
+pub use topology::replay_queues::replay_queue_arguments;
 pub use topology::super_streams::{MAX_PARTITIONS, NewSuperStream, Partitions, exchange_by_key};

@@ -104,6 +104,11 @@ impl Consumer {
             && (self.prefetch == 0 || self.unacked.len() < self.prefetch as usize)
     }
 
+    /// Any other consumer has had credit for its deliveries.
+    pub(super) fn is_of_get(&self) -> bool {
+        self.credit_to == 0 && self.last > 0
+    }
+
     /// Begins a new incarnation of the group, and skips all delivery numbers of earlier ones. Gateways may know
     /// deliveries that the group has lost. Without the skip, a new delivery could get the number of an old one, and an
     /// old acknowledgement would settle it.

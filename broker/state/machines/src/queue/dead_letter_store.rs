@@ -252,6 +252,10 @@ impl DeadLetters {
         self.waiting_of(queue).map(|waiting| waiting.dead_letter())
     }
 
+    pub(super) fn within(&self, span: Span) -> impl Iterator<Item = DeadLetter> {
+        self.waiting.from(span.first).take_while(move |it| it.number <= span.last).map(|it| it.dead_letter())
+    }
+
     /// Stops at the queue's last dead letter, so a queue without any costs nothing.
     fn waiting_of(&self, queue: QueueId) -> impl Iterator<Item = PendingDeadLetter> {
         let count = self.counts_of(queue).all().messages as usize;

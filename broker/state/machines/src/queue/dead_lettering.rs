@@ -105,7 +105,7 @@ impl QueueMachine {
             return QueueReply::Full;
         }
         queue.admit(origin, now_ms);
-        self.reject_overflow(id, held);
+        self.reject_overflow(id, held, message);
         QueueReply::Taken
     }
 
@@ -144,6 +144,7 @@ impl QueueMachine {
 
     /// Drops the dead letters that wait in a queue, and returns their number.
     pub(super) fn drop_dead_letters_of(&mut self, queue: QueueId, effects: &mut Vec<QueueEffect>) -> u64 {
+        self.record_purged_dead_letters(queue);
         let gone = self.dead_letters.forget(queue);
         if !gone.is_empty() {
             self.release(&gone);

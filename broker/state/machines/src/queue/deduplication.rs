@@ -97,6 +97,7 @@ impl Queue {
             self.start_timers(now_ms);
         }
         self.activity.published.count(now_ms);
+        self.record(|_| super::MessageEvent::arrival(&held, message));
         if self.limits.deduplicates
             && let Some(value) = self.value_of(message)
         {

@@ -4,6 +4,7 @@ use super::dead_letter_store::{DeadMessage, DeathReason, RemovedMessages};
 use super::effect::{QueueEffect, QueueReply};
 use super::limit_and_delivery_settings::{Overflow, QueueLimits};
 use super::machine::QueueMachine;
+use super::message_events::MessageEvent;
 use super::message_record::MessageRecord;
 use super::pending_dead_letter_counts::Amount;
 use super::state::Queue;
@@ -103,11 +104,12 @@ impl QueueMachine {
     }
 
     /// Handles a message that a full queue does not take: with `reject-publish-dlx`, it becomes a dead letter.
-    pub(super) fn reject_overflow(&mut self, id: QueueId, message: MessageRecord) {
+    pub(super) fn reject_overflow(&mut self, id: QueueId, message: MessageRecord, content: &Message) {
         let keeps =
             |queue: &Queue| queue.limits.overflow == Overflow::RejectAndDeadLetter && queue.settings.dead_letters;
         if self.queues.get(&id).is_some_and(|queue| keeps(queue)) {
             self.live.add(message.at.index);
+            self.record(id, |_| MessageEvent::arrival(&message, content));
             self.add_dead_letter(id, DeadMessage { message, reason: DeathReason::MaxLength });
         }
     }
@@ -161,7 +163,7 @@ impl QueueMachine {
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
         self.store_if_fits(at, id, message, effects).unwrap_or_else(|refused| {
-            self.reject_overflow(id, refused);
+            self.reject_overflow(id, refused, message);
             QueueReply::Full
         })
     }

@@ -7,6 +7,7 @@ use super::dead_letter_store::{DeadLetterOrigin, DeadLetters, RemovedMessages};
 use super::deleted_queues::DeletedQueues;
 use super::effect::{Delivery, QueueEffect, QueueReply, QueueStats};
 use super::log_entry_refcounts::LiveIndexes;
+use super::message_events::MessageEvent;
 use super::message_rates::ApplyTimes;
 use super::message_record::MessageRecord;
 use super::queues_by_channel::ChannelIndex;
@@ -111,6 +112,8 @@ pub struct QueueMachine {
     pub(super) new_places: Vec<Place>,
     /// Not in snapshots: how many change logs the queues have begun.
     pub(super) change_logs: u64,
+    /// Not in snapshots: `None` unless events are recorded.
+    pub(super) events_of_deleted: Option<Vec<(QueueId, Vec<MessageEvent>)>>,
 }
 
 /// The unsettled deliveries of a consumer, for a gateway that may have missed some.
@@ -514,6 +517,7 @@ impl QueueMachine {
                 });
             }
             QueueCommand::DeadLettersStored { spans } => {
+                self.record_dead_lettered(&spans);
                 let stored = self.dead_letters.stored(&spans);
                 self.release(&stored);
                 if !stored.is_empty() {
@@ -571,7 +575,8 @@ impl QueueMachine {
                 if !self.queues.contains_key(&queue) && self.deleted.contains(queue) {
                     return QueueReply::NoSuchQueue;
                 }
-                let new = || Box::new(Queue::new(queue, vhost, name, settings));
+                let recorder = self.events_of_deleted.as_ref().map(|_| Box::default());
+                let new = || Box::new(Queue { recorder, ..Queue::new(queue, vhost, name, settings) });
                 self.queues.entry(queue).or_insert_with(new).times_deliveries =
                     self.version >= MachineVersion::MESSAGE_OPERATIONS;
                 QueueReply::Created
@@ -702,7 +707,8 @@ impl QueueMachine {
     }
 
     pub(super) fn remove(&mut self, id: QueueId, effects: &mut Vec<QueueEffect>) {
-        let Some(queue) = self.queues.remove(&id) else { return };
+        let Some(mut queue) = self.queues.remove(&id) else { return };
+        self.record_deletion(&mut queue);
         let was_listed = self.deadlines.remove(&(queue.noted_deadline_ms, id));
         invariant!(was_listed == (queue.noted_deadline_ms > 0), "a deleted queue leaves no deadline behind");
         if let Some(stream) = &queue.stream {

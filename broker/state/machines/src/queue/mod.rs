@@ -23,6 +23,7 @@ mod limit_and_delivery_settings;
 mod log_entry_refcounts;
 mod machine;
 mod memory_usage;
+mod message_events;
 mod message_groups;
 mod message_properties;
 mod message_rates;
@@ -65,6 +66,7 @@ pub use jobs::{
 pub use length_limits::QueueCapacity;
 pub use limit_and_delivery_settings::{Overflow, QueueLimits, Retry, RetryType};
 pub use machine::{Outstanding, QueueMachine};
+pub use message_events::{Fate, HeldMessage, MOVER_TAG, MessageEvent};
 pub use message_groups::{GroupBy, Grouping, MessageGroupSummary, MessageGroupsReport, with_original_key};
 pub use message_rates::{Activity, Meter, Ready};
 pub use repacking::{LiveScan, Repack, SURVIVOR_OVERHEAD_BYTES, ScannedEntry};

@@ -224,6 +224,7 @@ impl QueueMachine {
             queue.deduplication_index.places.get(&message.routing_key).and_then(|at| queue.ready.remove(0, at))
         {
             queue.deduplication_index.forget(&old.at);
+            queue.record(|_| super::MessageEvent::Ended(old.at, super::Fate::Replaced));
             self.release(&[old.at.index]);
             self.update_deadline(id);
         }

@@ -125,6 +125,7 @@ impl QueueMachine {
         if let Some(queue) = self.touch(id).filter(is_new).filter(holds_back) {
             queue.movers.insert(consumer);
         }
+        self.queues.entry(id).and_modify(|queue| queue.record_mover(consumer));
         let reply = self.answer(request, effects);
         if let Some(queue) = self.touch(id).filter(is_new) {
             queue.movers.remove(&consumer);

@@ -9,6 +9,7 @@ use super::dead_letter_store::{DeadLetterOrigin, DeathReason};
 use super::effect::{QueueEffect, QueueReply};
 use super::in_place_restore::Restore;
 use super::machine::QueueMachine;
+use super::message_events::MessageEvent;
 use super::numbering_after_recovery::NUMBERS_PER_INCARNATION;
 use crate::codec::{Message, codec_struct};
 use crate::ids::{MessageRef, QueueId, RaftGroupId};
@@ -96,7 +97,9 @@ impl QueueMachine {
             return self.restore_message(at, id, position, 0, message);
         }
         if position == self.restored_count(id) {
-            self.dead_letters.restore(id, queue.message_record(at, message, 0, self.version()), letter);
+            let held = queue.message_record(at, message, 0, self.version());
+            self.record(id, |_| MessageEvent::arrival(&held, message));
+            self.dead_letters.restore(id, held, letter);
             self.live.add(at.index);
             effects.push(QueueEffect::DeadLetters { last: self.dead_letters.last() });
         }

@@ -12,6 +12,7 @@ use super::effect::{CancelReason, Delivery, QueueEffect, QueueStats};
 use super::in_place_restore::Restore;
 use super::jobs::{Job, Jobs};
 use super::limit_and_delivery_settings::QueueLimits;
+use super::message_events::{Fate, MessageEvent, Recorder};
 use super::message_groups::Taker;
 use super::message_rates::Activity;
 use super::message_record::MessageRecord;
@@ -71,6 +72,8 @@ pub(super) struct Queue {
     pub(super) usage: Usage,
     /// Not in snapshots. Most queues never have any.
     pub(super) signs: Option<Box<WarningSigns>>,
+    /// Not in snapshots. See [`super::message_events`].
+    pub(super) recorder: Option<Box<Recorder>>,
     /// Derived: the deadline under which `QueueMachine::deadlines` lists this queue; 0 = it is not listed.
     pub(super) noted_deadline_ms: u64,
     /// Derived from `consumers`: number of consumers that were not cancelled, and how many of these are exclusive.
@@ -140,6 +143,7 @@ impl Queue {
             activity: Activity::default(),
             usage: Usage::default(),
             signs: None,
+            recorder: None,
             noted_deadline_ms: 0,
             active: 0,
             exclusive: 0,
@@ -231,6 +235,7 @@ impl Queue {
                     _ if !is_final && self.take_if_marked(&message) => {}
                     Outcome::Ack => {
                         self.activity.acknowledged.count(now_ms);
+                        self.record(|queue| MessageEvent::Ended(message.at, queue.fate_after_ack(id)));
                         self.deduplication_index.forget(&message.at);
                         departed.gone.push(message.at.index);
                     }
@@ -317,6 +322,7 @@ impl Queue {
             true => departed.dead.push(DeadMessage { message, reason }),
             false => {
                 self.count_drop(reason);
+                self.record(|_| MessageEvent::Ended(message.at, Fate::of_dropped(reason)));
                 departed.gone.push(message.at.index);
             }
         }
@@ -497,6 +503,7 @@ impl Queue {
     pub(super) fn purge(&mut self, gone: &mut Vec<u64>) -> u64 {
         let messages = self.ready.len() as u64;
         planted_bug!(PurgeTakesAll => self.forget_unsettled(gone));
+        self.record(|queue| MessageEvent::Purged(queue.ready.iter().map(|message| message.at).collect()));
         gone.reserve(self.ready.len());
         for message in self.ready.iter() {
             self.deduplication_index.forget(&message.at);
@@ -664,6 +671,7 @@ impl Queue {
         }
         invariant!(message.ready_ms == 0 || !self.movers.is_empty(), "a message is not delivered during its backoff");
         self.delivered(message.redelivered, now_ms);
+        self.record_delivery(to, message.at);
         self.unacked += 1;
         self.unacked_bytes += u64::from(message.size);
         self.unacked_body_bytes += message.body_bytes();

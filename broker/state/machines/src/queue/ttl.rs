@@ -183,6 +183,7 @@ impl QueueMachine {
         // A lost log entry may have raised the limits of a stream.
         if let Some(stream) = queue.stream.as_mut().filter(|_| !self.has_gap) {
             stream.expire(up_to_ms, self.version, &mut self.may_move, &mut departed.gone);
+            queue.record_start(super::Fate::Retention);
         }
         let mut frees_group = false;
         while self.may_move > 0

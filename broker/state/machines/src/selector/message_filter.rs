@@ -136,6 +136,13 @@ impl MessageFilter {
             && self.body_text.as_ref().is_none_or(|text| text.find(&queued.message.body).is_some())
     }
 
+    /// False if the same message may match at one time, and not at another.
+    pub fn is_constant(&self) -> bool {
+        let changing = ["JMSRedelivered", "JMSXDeliveryCount"];
+        self.fields.iter().all(|(_, field)| !matches!(field, Field::DeliveryCount | Field::AgeSeconds))
+            && self.selector.iter().flat_map(|it| &it.inputs.slots).all(|(name, _)| !changing.contains(&name.as_str()))
+    }
+
     /// About how many bytes [`MessageFilter::matches`] visits. Text is searched many bytes at a time.
     pub fn effort(&self, message: &Message) -> usize {
         let of_selector = |it: &Selector| it.fixed_effort() + (1 + it.effort_per_byte()) * message.properties.len();

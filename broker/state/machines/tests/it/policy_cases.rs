@@ -574,3 +574,19 @@ fn the_target_group_size_sets_the_replicas() {
         assert_eq!(refusal(&mut cluster(3), put(PolicyKind::User, "p", policy("", 0, definition))).0, 406);
     }
 }
+
+#[test]
+fn only_a_restore_can_exempt_a_queue_from_the_ttl_of_an_operator() {
+    let marked = || holdfast_machines::meta::replay_queue_arguments("q");
+    let mut group = bootstrapped_in(MetaMachine::new().of_version(MachineVersion(13)), 3, 3, member);
+    let definition = Arguments::from([("max-length", number(10)), ("message-ttl", number(50))]);
+    ask(&mut group, put(PolicyKind::Operator, "o", policy("", 0, definition)));
+    declare(&mut group, "before", marked());
+    group.lead(MetaCommand::RaiseVersion { version: MachineVersion::REPLAYS });
+    declare(&mut group, "after", marked());
+    let (vhost, name, id) = ("/".into(), "replay".into(), "id".into());
+    ask(&mut group, MetaCommand::BeginQueueRestore { vhost, name, id, auto_delete: false, arguments: marked() });
+    let limits = group.machine.queues().filter_map(|(id, _)| group.machine.settings_of(id));
+    let limits = Vec::from_iter(limits.map(|(_, it)| (it.message_ttl_ms, it.max_length)));
+    assert_eq!(limits, [(Some(50), Some(10)), (Some(50), Some(10)), (None, Some(10))]);
+}

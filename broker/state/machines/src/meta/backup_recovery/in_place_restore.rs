@@ -156,7 +156,7 @@ impl MetaMachine {
             arguments,
             placement: Placement::Transient { owner },
         };
-        self.declare_queue(meta, asked, Declarer::default(), changes)?;
+        self.declare_queue(meta, asked, Declarer { is_restore: true, ..Declarer::default() }, changes)?;
         self.router.remove_queue(&vhost, &name);
         self.restores.entry(vhost).or_default().insert(name, InPlaceRestoreState { id, complete: false });
         Ok(MetaReply::Done)

@@ -36,6 +36,9 @@ impl MetaMachine {
             if self.version < MachineVersion::OFFSET_GAPS && version >= MachineVersion::OFFSET_GAPS {
                 self.begin_to_remember_streams();
             }
+            if self.version < MachineVersion::REPLAYS && version >= MachineVersion::REPLAYS {
+                self.unmark_false_replays();
+            }
             let earlier = self.outgrown.insert(self.version, self.last_group);
             invariant!(earlier.is_none(), "the cluster never returns to an earlier machine version");
             self.version = version;

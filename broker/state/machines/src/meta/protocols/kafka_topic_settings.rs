@@ -182,6 +182,10 @@ impl MetaMachine {
         if settings.compacts() && !settings.deletes() {
             return StreamRules { max_age_ms: None, max_bytes: None, ..rules };
         }
+        if self.version >= crate::MachineVersion::REPLAYS && info.is_replay() {
+            let set = |name: &str| u64::try_from(settings.number(name)?).ok();
+            return StreamRules { max_age_ms: set("retention.ms"), max_bytes: set("retention.bytes"), ..rules };
+        }
         let cap = |key: &str| {
             let policies = self.vhost(&info.vhost)?.policies_of(PolicyKind::Operator);
             policies.get(self.policy_of(id)?.operator.as_ref()?)?.asked().definition.get(key)

@@ -109,7 +109,7 @@ impl MetaMachine {
     fn rules_of<'a>(&'a self, id: QueueId, info: &'a QueueInfo) -> Rules<'a> {
         let has_limits = self.version >= MachineVersion::QUEUE_LIMITS;
         let policy = self.policy_of(id).filter(|_| has_limits).and_then(|policy| {
-            match self.version >= MachineVersion::JOBS && info.parked_from().is_some() {
+            match self.version >= MachineVersion::JOBS && info.sets_aside() {
                 true => self.operator_definition(&info.vhost, policy.operator.as_deref()?),
                 false => Some(&policy.definition),
             }
@@ -139,6 +139,10 @@ impl MetaMachine {
             }
         };
         let rules = self.rules_of(id, info);
+        if self.version >= MachineVersion::REPLAYS && info.is_replay() {
+            let (max_length, max_bytes) = (rules.smallest("max-length"), rules.smallest("max-length-bytes"));
+            return Some((settings, QueueLimits { max_length, max_bytes, overflow: Overflow::Reject, ..none }));
+        }
         let behaviour = self.rabbitmq_compatibility().behaviour();
         let delivery_limit = rules.delivery_limit(behaviour);
         let dead_letters = rules.first("dead-letter-exchange").is_some() || self.has_default_dlq(info);

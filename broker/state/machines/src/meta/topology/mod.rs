@@ -14,6 +14,7 @@
 //! | `refuse_publishes_before_delete` | queues that are closed to publishers |
 //! | `delayed_exchanges` | exchanges that delay messages |
 //! | `parked_queues` | queues in which jobs set messages aside |
+//! | `replay_queues` | queues and streams with messages from the archive |
 //! | `super_streams` | partitioned streams |
 //! | `partition_guard` | keeps the partitions of a Kafka topic together |
 //! | `topic_repair` | recreates the lost parts of a topic |
@@ -32,6 +33,7 @@ pub(super) mod queue_types;
 pub(super) mod queues;
 pub(super) mod refuse_publishes_before_delete;
 pub(super) mod repeated_declarations;
+pub(super) mod replay_queues;
 pub(super) mod super_streams;
 pub(super) mod topic_repair;
 pub(super) mod transient_queue_index;

@@ -68,6 +68,7 @@ pub(in crate::meta) struct Declarer<'a> {
     pub silent: &'a [MemberId],
     /// See [`PlacementConstraints::siblings`].
     pub siblings: Option<&'a BTreeMap<MemberId, member_selection::Load>>,
+    pub is_restore: bool,
 }
 
 impl MetaMachine {
@@ -127,10 +128,13 @@ impl MetaMachine {
     pub(in crate::meta) fn declare_queue(
         &mut self,
         meta: &ApplyMeta,
-        asked: QueueInfo,
+        mut asked: QueueInfo,
         by: Declarer<'_>,
         changes: &mut Vec<Change>,
     ) -> Outcome {
+        if !by.is_restore && self.version >= MachineVersion::REPLAYS {
+            asked.arguments.set(super::replay_queues::ARGUMENT, None);
+        }
         match self.queue_named(&asked.vhost, &asked.name, by.session) {
             Ok((queue, present)) => {
                 match self.undeclared.get(&queue).copied() {
@@ -217,7 +221,7 @@ impl MetaMachine {
         meta: &ApplyMeta,
         queue: QueueId,
         asked: &QueueInfo,
-        Declarer { session, silent, siblings }: Declarer<'_>,
+        Declarer { session, silent, siblings, .. }: Declarer<'_>,
         changes: &mut Vec<Change>,
     ) -> Result<Placement, Refusal> {
         let near = self.member_of_boot(session.boot);

@@ -13,7 +13,7 @@ use crate::queue::message_groups::Taker;
 use crate::queue::message_record::MessageRecord;
 use crate::queue::replicated_clock::TimeJump;
 use crate::queue::state::Queue;
-use crate::queue::{QueueEffect, QueueMachine};
+use crate::queue::{Fate, MessageEvent, QueueEffect, QueueMachine};
 
 /// How many jobs that have ended a queue remembers.
 const ENDED_KEPT: usize = 5;
@@ -259,12 +259,15 @@ impl Queue {
 
     fn remove_for_job(&mut self, messages: &[MessageRef], gone: &mut Vec<u64>) {
         let Some(job) = self.jobs.as_mut().and_then(|jobs| jobs.unfinished.as_mut()) else { return };
-        for at in messages {
-            let Some(message) = job.remove(at) else { continue };
-            job.summary.counts.done += 1;
-            self.deduplication_index.forget(at);
+        let fate = if job.summary.spec.action == JobAction::Delete { Fate::Deleted } else { Fate::Moved };
+        planted_bug!(MovedCalledAcknowledged => let fate = Fate::Acknowledged);
+        let removed = Vec::from_iter(messages.iter().filter_map(|at| job.remove(at)));
+        job.summary.counts.done += removed.len() as u64;
+        for message in removed {
+            self.deduplication_index.forget(&message.at);
             self.ready.settled(&message, Taker::Mover);
-            gone.push(at.index);
+            self.record(|_| MessageEvent::Ended(message.at, fate));
+            gone.push(message.at.index);
         }
         messages.iter().for_each(|at| self.forget_returns_of(*at));
     }

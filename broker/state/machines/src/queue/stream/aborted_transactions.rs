@@ -5,7 +5,7 @@
 
 use super::messages_in_log::StreamMessage;
 use super::state::Stream;
-use super::transactions::TransactionId;
+use super::transactions::{OpenTransaction, TransactionId};
 use crate::codec::codec_struct;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -75,10 +75,29 @@ impl AbortedIndex {
 
 /// Batches that readers of committed records must not get. It is a copy, since the stream may be compacted while its
 /// payloads are read.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct HiddenBatches(BTreeSet<Run>);
 
 impl HiddenBatches {
+    pub(in crate::queue) fn of(open: &OpenTransaction) -> Self {
+        crate::planted_bug!(AbortForgottenByHistory => return Self::default());
+        Self(open.runs.iter().copied().collect())
+    }
+
+    /// Joins runs that overlap, since [`HiddenBatches::has`] looks at only one.
+    pub fn add(&mut self, others: HiddenBatches) {
+        for mut run in others.0 {
+            let overlaps = |it: &Run, run: Run| it.producer == run.producer && it.end > run.first;
+            while let Some(&other) =
+                self.0.range(..Run { first: run.end, end: 0, ..run }).next_back().filter(|it| overlaps(it, run))
+            {
+                self.0.remove(&other);
+                (run.first, run.end) = (run.first.min(other.first), run.end.max(other.end));
+            }
+            self.0.insert(run);
+        }
+    }
+
     pub fn first_offset(&self) -> Option<u64> {
         self.0.iter().map(|run| run.first).min()
     }

@@ -4,14 +4,14 @@
 //! takes publishes, transactions, dead letters and forwarded messages by the same commands, each of them once.
 
 use super::merge_small_entries::Pack;
-use super::messages_in_log::carries_messages;
+use super::messages_in_log::{StreamMessage, carries_messages};
 use super::offset_jump_after_recovery::jump_target;
 use super::state::{Arrival, Stream};
 use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Entry, Message, Reader, Writer};
 use crate::ids::{ConsumerId, MessageRef, QueueId};
 use crate::meta::StreamRules;
-use crate::queue::{QueueCommand, QueueEffect, QueueMachine, QueueReply};
+use crate::queue::{Fate, MessageEvent, QueueCommand, QueueEffect, QueueMachine, QueueReply};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -93,9 +93,11 @@ impl QueueMachine {
         if !message.is_marker() {
             stream.jump(target);
         }
-        let is_new_payload = stream.append(message, arrival);
+        let (offset, is_new_payload) = (stream.next, stream.append(message, arrival));
         effects.extend((stream.loose.len() > loose).then_some(QueueEffect::PackDue { queue: id }));
         queue.activity.published.add(message.offsets().into(), arrival.now_ms);
+        let arrived_ms = arrival.now_ms;
+        queue.record(|_| MessageEvent::Appended(StreamMessage { offset, arrived_ms, message: message.clone() }));
         if is_new_payload {
             self.live.add(at.index);
         }
@@ -162,7 +164,11 @@ impl QueueMachine {
                 let to = to.map(|start| stream.locate(start));
                 Some(stream.reset_offset(queue, &name, to, effects))
             }
-            QueueCommand::Trim { before, .. } => Some(QueueReply::Purged { messages: stream.trim(before) }),
+            QueueCommand::Trim { queue, before } => {
+                let messages = stream.trim(before);
+                self.touch(queue)?.record_start(Fate::Deleted);
+                Some(QueueReply::Purged { messages })
+            }
             _ => None,
         }
     }

@@ -14,7 +14,7 @@ use crate::MachineVersion;
 use crate::codec::codec_struct;
 use crate::ids::{MessageRef, QueueId};
 use crate::queue::in_place_restore::Restore;
-use crate::queue::{QueueMachine, QueueReply};
+use crate::queue::{Fate, MessageEvent, QueueMachine, QueueReply};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -155,6 +155,10 @@ impl QueueMachine {
         let queue = self.touch(id).filter(|queue| queue.restore == Restore::Filling);
         if queue.and_then(|queue| queue.stream.as_mut()?.add_restored(chunk, arrival)).is_some() {
             self.live.add(at.index);
+            for one in self.events_of_deleted.as_ref().and_then(|_| chunk.pack.messages().ok()).unwrap_or_default() {
+                self.record(id, |_| MessageEvent::Appended(one));
+            }
+            self.queues.entry(id).and_modify(|queue| queue.record_start(Fate::Deleted));
         }
     }
 

@@ -8,7 +8,7 @@ use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer};
 use crate::ids::{MessageRef, QueueId};
 use crate::queue::consumer_group_store::ConsumerGroupStore;
-use crate::queue::{QueueCommand, QueueEffect, QueueMachine, QueueReply};
+use crate::queue::{Fate, MessageEvent, QueueCommand, QueueEffect, QueueMachine, QueueReply};
 
 impl Stream {
     /// The offset below which retention or a trim has removed the messages. Gaps above it were left by a recovery.
@@ -101,7 +101,9 @@ impl QueueMachine {
                     return Some(QueueReply::OutOfRange);
                 }
                 stream.floor = stream.floor.max(before.unwrap_or(stream.next));
-                return Some(QueueReply::Floor { offset: stream.floor });
+                let offset = stream.floor;
+                self.touch(queue)?.record_start(Fate::Deleted);
+                return Some(QueueReply::Floor { offset });
             }
             QueueCommand::StoreGroups { queue, token, claims, changes } => {
                 let Some(queue) = self.queues.get_mut(&queue) else { return Some(QueueReply::NoSuchQueue) };
@@ -113,6 +115,7 @@ impl QueueMachine {
             }
             QueueCommand::Compact { queue, checksum, pack } => {
                 let old = self.touch_stream(queue)?.compact(checksum, &pack, arrival)?;
+                self.record(queue, |_| MessageEvent::Compacted(pack.messages().unwrap_or_default()));
                 self.live.add(at.index);
                 self.release(&old);
                 effects.push(QueueEffect::PackDue { queue });

@@ -225,7 +225,11 @@ impl QueueMachine {
         let has_tail = self.version >= MachineVersion::COMMITTED_TAILS;
         let first = stream.offset_after_gap(self.jump_target);
         let (committed, now_ms) = (stream.last_committed(), self.time_ms);
+        let replaces_open = stream.open_transaction(batch.producer).is_some_and(|open| open.id.number != from.number);
         let reply = self.produce(at, queue, Some(&from.sender), message, effects)?;
+        if replaces_open && self.stream(queue).is_some_and(|stream| stream.next > first) {
+            self.record_abort(queue, batch.producer);
+        }
         if let Some(stream) = self.touch_stream(queue).filter(|stream| stream.next > first) {
             stream.tail.committed = has_tail.then_some(committed);
             stream.extend_transaction(&batch, first, from, now_ms);
@@ -253,6 +257,9 @@ impl QueueMachine {
         stream.producers.fence(&batch, from, now_ms);
         if stream.open_transaction(batch.producer).is_some_and(|open| open.id.number == from.number) {
             let committed = stream.last_committed();
+            if decision == Decision::Abort {
+                self.record_abort(queue, batch.producer);
+            }
             self.append(at, queue, marker, effects);
             if let Some(stream) = self.touch_stream(queue) {
                 stream.tail.committed = has_tail.then_some(committed);
