@@ -11,6 +11,7 @@
 //! | the coordinator | loads the [`Head`] once, asks it what is lacking, makes each page with [`Head::next`], and stores it with [`Archive::commit`] |
 //! | a restore | chooses a point with [`Archive::plan`], and reads up to it with a [`Reader`] |
 //! | a standby | does the same again and again, with [`Archive::follow`]; it ends with [`Archive::claim`] |
+//! | a history | passes every entry of some groups to a [`LogVisitor`], with [`Archive::walk`] |
 //!
 //! Only the methods of [`Archive`], and those that are given one, call the store, and so may block.
 
@@ -26,6 +27,7 @@ mod head_state;
 mod index_page;
 mod index_page_encoding;
 mod log_coverage;
+mod log_walk;
 mod memory_store;
 mod next_index_page;
 mod object_io;
@@ -51,6 +53,7 @@ pub use error::Error;
 pub use find_readable_recovery_point::Salvaged;
 pub use head_state::Head;
 pub use index_page::{Author, Backup, Base, Page};
+pub use log_walk::{LogVisitor, Stretch};
 pub use memory_store::{Fault, MemoryStore};
 pub use next_index_page::{MissingRange, NextPage, PageDraft};
 pub use object_io::{Archive, Commit};

@@ -7,9 +7,11 @@
 //! |---|---|
 //! | [`journal_file_holds`] | the files of a backup: what they contain, and how a copy is verified |
 //! | [`forced_recovery`] | forced recovery of a cluster from the disks that are left |
+//! | [`history`] | what has happened to messages according to an archive, and their replay |
 //! | [`restore`] | restores from a backup or an archive, and the state of a standby |
 
 pub mod forced_recovery;
+pub mod history;
 pub mod journal_file_holds;
 pub mod restore;
 

@@ -39,6 +39,7 @@ use holdfast_manifests::member_identity::MemberUuid;
 
 pub use backup_coverage::{Coverage, HoldCopy};
 pub use build_journal::{Restored, build};
+pub(crate) use from_archive::Applied;
 pub use from_archive::{
     ArchiveRestore, ArchivedGroup, ClaimOutcome, Contents, Failover, LostKind, LostQueue, Selection, SourceError,
     Standby, check_bootstrap_member, is_finished, metadata_at, queue_names, read_groups,

@@ -45,6 +45,7 @@ pub use batch_failover_losses::{LostKind, LostQueue, Selection};
 pub use finalize_journal::{check_bootstrap_member, is_finished};
 pub use messages_lost_in_failover::Failover;
 use persisted_progress::{PROGRESS_KEY, ProgressRecord};
+pub(crate) use replay_raft_group::Applied;
 use replay_raft_group::Follower;
 pub use selective_read::{ArchivedGroup, metadata_at, queue_names, read_groups};
 pub use standby::{ClaimOutcome, Standby};

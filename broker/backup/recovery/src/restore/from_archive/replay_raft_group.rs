@@ -9,7 +9,7 @@ use holdfast_archive::{LogPosition, Piece};
 use holdfast_journal::{EntryReader, Location, MovedBody, Op, RaftGroupKey, RecoveredEntry, RecoveredGroup};
 use holdfast_machines::codec::{Codec, DecodeError};
 use holdfast_machines::ids::Incarnation;
-use holdfast_machines::{AnyMachine, ApplyMeta, Machine};
+use holdfast_machines::{AnyEffect, AnyMachine, ApplyMeta, Machine};
 use holdfast_replica::is_machine_payload;
 
 use super::SourceError;
@@ -22,7 +22,7 @@ const ENTRIES_PER_CHECKPOINT: u64 = 8;
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
 
 /// A machine, and the last entry that it has applied.
-pub(super) struct Applied {
+pub(crate) struct Applied {
     pub machine: AnyMachine,
     pub at: ApplyMeta,
 }
@@ -36,16 +36,17 @@ impl Applied {
         }
     }
 
-    pub fn apply(&mut self, group: u64, at: ApplyMeta, payload: &Bytes) -> Result<(), SourceError> {
+    pub fn apply(&mut self, group: u64, at: ApplyMeta, payload: &Bytes) -> Result<Vec<AnyEffect>, SourceError> {
+        let mut effects = Vec::new();
         // A malformed payload changes nothing, as in a running group.
         if is_machine_payload(payload)
-            && let Err(error) = self.machine.apply(&at, payload, &mut Vec::new())
+            && let Err(error) = self.machine.apply(&at, payload, &mut effects)
             && error.is_of_newer_build()
         {
             return Err(unreadable(group, at, &error));
         }
         self.at = at;
-        Ok(())
+        Ok(effects)
     }
 }
 

@@ -37,7 +37,7 @@ fn machines_at(
                 applied.insert(group, Applied::restore(group.0, ApplyMeta { index, term }, &snapshot)?);
             }
             (Piece::Entry { index, term, payload }, Some(it)) => {
-                it.apply(group.0, ApplyMeta { index, term }, &payload)?
+                it.apply(group.0, ApplyMeta { index, term }, &payload)?;
             }
             _ => {}
         }
