@@ -72,13 +72,15 @@ pub(super) struct Collector<'a> {
     pub(super) settings: &'a FindingSettings,
     /// That of the queue which is being judged.
     pub(super) group: Option<RaftGroupId>,
+    /// Whether all entries are archived, and not only backups.
+    pub(super) has_archive: bool,
     counts: BTreeMap<Class, Count>,
     found: Vec<Found>,
 }
 
 impl<'a> Collector<'a> {
     pub(super) fn new(settings: &'a FindingSettings) -> Self {
-        Self { settings, group: None, counts: BTreeMap::new(), found: Vec::new() }
+        Self { settings, group: None, has_archive: false, counts: BTreeMap::new(), found: Vec::new() }
     }
 
     /// No text is written for a finding beyond the limits.

@@ -147,6 +147,7 @@ impl Member {
         findings.queues.sample(leaders, kafka, cluster, cx);
         findings.clients.sample(clients, meta, cx);
         let mut out = Collector::new(findings.settings.follow(meta));
+        out.has_archive = cx.config.archive.as_ref().is_some_and(|archive| archive.continuous);
         findings.queues.judge(leaders, cluster, cx, &mut out);
         findings.space.judge(&findings.queues, &clients.publishers.quotas, cluster, &mut out);
         findings.rebalances.judge(kafka, &mut out);

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use holdfast_machines::ids::MessageRef;
+use holdfast_machines::queue::Fate;
 use holdfast_machines::selector::Selection;
 
 fn shell_word(text: &str) -> String {
@@ -36,6 +37,23 @@ pub(super) fn park_message(vhost: &str, queue: &str, at: MessageRef) -> String {
         Some(vhost),
         &[queue],
     )
+}
+
+/// Brings back what has ended in the last hour. A time of day would change with the queue's leader.
+pub(super) fn replay(vhost: &str, queue: &str, fates: &[Fate]) -> String {
+    let new_name = format!("{queue}.replay");
+    let names = [("vhost", vhost), ("queue", queue), ("new-name", &new_name)];
+    let names = names.map(|(option, name)| format!("--{option}={}", shell_word(name))).join(" ");
+    let fates = Vec::from_iter(fates.iter().map(|fate| fate.name())).join(",");
+    format!("holdfast-broker restore replay {names} --since=1h --by=end --fate={fates}")
+}
+
+/// What a finding about lost messages says of their replay.
+pub(super) fn replay_advice(has_archive: bool) -> &'static str {
+    match has_archive {
+        true => "A replay brings those of the last hour back from the archive.",
+        false => "They cannot be replayed, since the archive is off.",
+    }
 }
 
 /// The next step for a stuck consumer, for a caller who may know its connection.

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Arg, Args};
 use holdfast_admin::{AdminClient, Call, CallError, Health, calls};
+use holdfast_server::config::Config;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use rustls::ClientConfig;
 use tokio::time::{Instant, sleep};
 
 use crate::backup::restore_push::{AccessArgs, Retries, SEE_THE_ADDRESS, admin_address};
+use crate::pre_stop::local_client;
 
 /// A call without an answer for this long is repeated. Members answer within ten seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,13 +32,36 @@ impl ClusterArgs {
     pub fn members(&self) -> Result<ClusterClient, Failure> {
         ClusterClient::new(&self.to, &self.access)
     }
+
+    /// For a command that can do without these options: see [`ClusterArgs::members_or`].
+    pub fn make_optional(arg: Arg) -> Arg {
+        if ["to", "ca", "cert", "key"].contains(&arg.get_id().as_str()) { arg.required(false) } else { arg }
+    }
+
+    /// Without `--to`, the member that has this configuration.
+    pub fn members_or(&self, config: MemberConfig<'_>) -> Result<ClusterClient, Failure> {
+        if !self.to.is_empty() {
+            return self.members();
+        }
+        let remedy = "name the cluster with --to, --ca, --cert and --key, or set HOLDFAST_CONFIG".into();
+        let config = config().map_err(|failure| Failure { remedy, ..failure })?;
+        let members = Members::Local(config.member.name.clone(), Box::new(local_client(&config)?));
+        Ok(ClusterClient { members, at: 0, token: self.access.token, attempts: self.access.attempts() })
+    }
+}
+
+/// Reads the configuration of the member on this machine.
+pub type MemberConfig<'a> = &'a dyn Fn() -> Result<Config, Failure>;
+
+enum Members {
+    Named(Vec<(String, u16)>, Arc<ClientConfig>),
+    Local(String, Box<AdminClient>),
 }
 
 pub struct ClusterClient {
-    to: Vec<(String, u16)>,
-    /// Index in `to` of the member that gets the requests.
+    members: Members,
+    /// Counts the members that were tried before the one that gets the requests.
     at: usize,
-    tls: Arc<ClientConfig>,
     token: Option<u64>,
     pub attempts: Retries,
 }
@@ -67,9 +92,8 @@ pub fn small_runtime() -> Result<tokio::runtime::Runtime, Failure> {
 impl ClusterClient {
     pub fn new(to: &[String], access: &AccessArgs) -> Result<Self, Failure> {
         Ok(Self {
-            to: to.iter().map(|url| admin_address(url)).collect::<Result<_, _>>()?,
+            members: Members::Named(to.iter().map(|url| admin_address(url)).collect::<Result<_, _>>()?, access.tls()?),
             at: 0,
-            tls: access.tls()?,
             token: access.token,
             attempts: access.attempts(),
         })
@@ -93,7 +117,7 @@ impl ClusterClient {
                 return Err(self.timed_out(WHY));
             }
             self.attempts.failed(WHY);
-            self.at = (self.at + 1) % self.to.len();
+            self.at += 1;
             sleep(RETRY_EVERY).await;
         }
     }
@@ -120,9 +144,15 @@ impl ClusterClient {
 
     /// Makes a call to one member. After a failure the next call uses the next member.
     pub async fn call_once<C: Call>(&mut self, call: C, not_found: NotFound) -> Result<C::Reply, ClusterCallError> {
-        let (host, port) = self.to[self.at].clone();
-        let passing = |why: String| ClusterCallError::Passing(format!("{host}:{port}: {why}"));
-        let client = AdminClient::of_host(&host, port, self.tls.clone()).with_token(self.token);
+        let (member, client) = match &self.members {
+            Members::Named(addresses, tls) => {
+                let (host, port) = &addresses[self.at % addresses.len()];
+                (format!("{host}:{port}"), AdminClient::of_host(host, *port, tls.clone()))
+            }
+            Members::Local(name, client) => (name.clone(), AdminClient::clone(client)),
+        };
+        let passing = |why: String| ClusterCallError::Passing(format!("{member}: {why}"));
+        let client = client.with_token(self.token);
         let refused = |error: &str, hint: &str| {
             let remedy = if hint.is_empty() { "check the cluster's health; nothing else was changed" } else { hint };
             ClusterCallError::Refused(Failure::new(ExitKind::Config, format!("the cluster refuses: {error}"), remedy))
@@ -133,7 +163,7 @@ impl ClusterClient {
             Err(CallError::Refused { status, error, hint }) if status < 500 => refused(&error, &hint),
             Err(error) => passing(error.to_string()),
         };
-        self.at = (self.at + 1) % self.to.len();
+        self.at += 1;
         Err(problem)
     }
 

@@ -9,6 +9,7 @@ pub mod backup;
 mod cluster_client;
 pub mod dev;
 pub mod discard_diverged;
+pub mod history;
 pub mod inspect_journal;
 pub mod kafka_tools;
 pub mod migrate;

@@ -11,6 +11,7 @@ use clap::{Args, Parser, Subcommand};
 use holdfast_commands::archive::standby_status_and_promote::{self, StandbyCommand};
 use holdfast_commands::archive::{self, ArchiveCommand};
 use holdfast_commands::backup::restore::{self, RestoreCommand};
+use holdfast_commands::history::{self, HistoryArgs};
 use holdfast_commands::inspect_journal::{self, JournalCommand};
 use holdfast_commands::migrate::{self, MigrateArgs};
 use holdfast_commands::rabbitmqctl::{self, Tool};
@@ -89,6 +90,8 @@ enum Command {
         #[command(subcommand)]
         command: ArchiveCommand,
     },
+    /// Show from the archive when each message arrived, how often it was delivered, and how it ended.
+    History(Box<HistoryArgs>),
     /// Show a standby's progress, or promote it.
     Standby {
         #[command(subcommand)]
@@ -144,15 +147,17 @@ fn main() -> ExitCode {
     code
 }
 
+/// For the commands that can also work on another machine.
+fn member_config() -> Result<Config, Failure> {
+    let of_single = || single_node::config_in_image().filter(|_| !Path::new(DEFAULT_CONFIG).exists());
+    let file = std::env::var_os("HOLDFAST_CONFIG").map(PathBuf::from).or_else(of_single);
+    ConfigArgs { config: file.unwrap_or_else(|| DEFAULT_CONFIG.into()) }.load()
+}
+
 /// What this program does when it is called by the name of one of RabbitMQ's tools.
 fn rabbitmqs(tool: Tool) -> ExitCode {
     let asked = tool.read_command_line();
-    let of_single = || single_node::config_in_image().filter(|_| !Path::new(DEFAULT_CONFIG).exists());
-    let config = || {
-        let file = std::env::var_os("HOLDFAST_CONFIG").map(PathBuf::from).or_else(of_single);
-        ConfigArgs { config: file.unwrap_or_else(|| DEFAULT_CONFIG.into()) }.load()
-    };
-    match small_runtime().map(|runtime| runtime.block_on(rabbitmqctl::run(tool, &asked, &config))) {
+    match small_runtime().map(|runtime| runtime.block_on(rabbitmqctl::run(tool, &asked, &member_config))) {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
             eprintln!("Error: {failure}");
@@ -201,7 +206,8 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
         Command::Recover { command } => {
             return cluster::recover(&command).map(|healthy| ExitCode::from(u8::from(!healthy)));
         }
-        Command::Restore { command } => restore::restore(&command),
+        Command::Restore { command } => restore::restore(&command, &member_config),
+        Command::History(args) => history::history(&args, &member_config),
         Command::Archive { command } => archive::archive(&command),
         Command::Standby { command } => standby_status_and_promote::standby(&command),
         Command::Migrate(args) => {

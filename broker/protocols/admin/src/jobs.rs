@@ -236,7 +236,8 @@ fn messages(count: u64) -> String {
 }
 
 /// Clients choose names and contents, which must not steer a terminal.
-fn printable(text: &str) -> String {
+/// With its control characters escaped.
+pub fn printable(text: &str) -> String {
     text.chars().map(|it| if it.is_control() { it.escape_default().to_string() } else { it.to_string() }).collect()
 }
 

@@ -1,11 +1,11 @@
 //! The rules for queues.
 
 use holdfast_machines::ids::{MessageRef, SessionId};
-use holdfast_machines::queue::{DeathReason, DropCounts, PauseReason, ReturnStreak};
+use holdfast_machines::queue::{DeathReason, DropCounts, Fate, PauseReason, ReturnStreak};
 
 use super::exceeds;
 use crate::findings::collector::{Collector, Details, Object};
-use crate::findings::next_steps::{park_message, rabbitmqctl};
+use crate::findings::next_steps::{park_message, rabbitmqctl, replay, replay_advice};
 use crate::findings::settings::Limit;
 use crate::findings::trend::{Filling, Trend};
 use crate::findings::wording::{counted, duration, list, number, per_second, waiting};
@@ -129,13 +129,20 @@ fn judge_drops(queue: &QueueStats<'_>, out: &mut Collector<'_>) {
     };
     let reasons = || DropCounts::REASONS.into_iter().filter(|reason| counts.of(*reason) > 0);
     let severity = if counts.of(DeathReason::DeliveryLimit) > 0 { Warning } else { Notice };
+    let (Object { vhost, name, .. }, has_archive) = (queue.object, out.has_archive);
     out.add(Kind::MessagesDropped, severity, queue.object, || {
         let parts: Vec<String> = reasons().map(|it| format!("{} {}", number(counts.of(it)), cause(it))).collect();
         let by_reason = reasons().map(|reason| (reason.as_str(), counts.of(reason)));
         Details {
             summary: format!("has dropped {}: {}", counted(counts.total(), "message"), list(&parts, "and")),
-            advice: "To keep such messages, add a dead-letter exchange to the queue's policy.".into(),
-            next_step: list_settings(queue.object.vhost),
+            advice: format!(
+                "To keep such messages, add a dead-letter exchange to the queue's policy. {}",
+                replay_advice(has_archive)
+            ),
+            next_step: match has_archive {
+                true => replay(vhost, name, &DropCounts::REASONS.map(Fate::of_dropped)),
+                false => list_settings(vhost),
+            },
             figures: [("dropped", counts.total())].into_iter().chain(by_reason).collect(),
             ..Details::default()
         }

@@ -1,11 +1,11 @@
 //! The rules for streams, their named consumers, and Kafka's groups.
 
 use holdfast_kafka::groups::Joiner;
-use holdfast_machines::queue::Overtaken;
+use holdfast_machines::queue::{Fate, Overtaken};
 
 use super::exceeds;
 use crate::findings::collector::{Collector, Details, Object};
-use crate::findings::next_steps::rabbitmqctl;
+use crate::findings::next_steps::{rabbitmqctl, replay, replay_advice};
 use crate::findings::settings::Limit;
 use crate::findings::trend::{Filling, HALF_S, Trend};
 use crate::findings::wording::{counted, duration, number};
@@ -86,10 +86,16 @@ pub(super) fn judge_reader(reader: &ReaderStats<'_>, out: &mut Collector<'_>) {
     };
     let is_in_use = reader.gone_s.is_some_and(|gone_s| gone_s < ABANDONED_AFTER_S);
     if let Overtaken { messages: lost @ 1.., is_exact } = reader.overtaken {
+        let has_archive = out.has_archive;
         return out.add(Kind::RetentionLoss, if is_in_use { Critical } else { Notice }, object, || {
             let lost_text = format!("{}{}", if is_exact { "" } else { "up to " }, counted(lost, "message"));
             let summary = format!("has lost {lost_text} of {stream}, which retention removed before they were read");
-            details(summary, &format!("Raise the retention. {catch_up}"), &[("lost", lost)])
+            let advice = format!("Raise the retention. {catch_up} {}", replay_advice(has_archive));
+            let mut details = details(summary, &advice, &[("lost", lost)]);
+            if has_archive {
+                details.next_step = replay(object.vhost, reader.topic.unwrap_or(stream), &[Fate::Retention]);
+            }
+            details
         });
     }
     if let Some(forecast) = reader.retention.forecast() {

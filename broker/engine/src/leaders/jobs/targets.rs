@@ -1,7 +1,7 @@
 //! Decides where a job moves a message, whether that queue is safe, and what the message looks like there.
 
 use bytes::Bytes;
-use holdfast_amqp_codec::{FieldValue, Properties, ShortStr};
+use holdfast_amqp_codec::Properties;
 use holdfast_machines::LastDeath;
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::QueueId;
@@ -9,9 +9,6 @@ use holdfast_machines::meta::{InternalQueue, MetaMachine, Placement, QueueInfo, 
 use holdfast_machines::queue::{Grouping, JobAction, JobSummary, JobTarget};
 
 use crate::peer_protocol::raft_group_ids::group_of;
-
-/// A parked message has its `expiration` here, so that no restore or repair starts it either.
-const PARKED_EXPIRATION: &str = "x-holdfast-parked-expiration";
 
 /// The queue that gets all messages of the job, if there is one.
 pub(crate) fn target_name(action: &JobAction, source: &QueueInfo) -> Option<String> {
@@ -86,30 +83,10 @@ impl Routes<'_> {
         if !is_parking && (!needs_key || message.exchange.is_empty()) {
             (message.exchange, message.routing_key) = (Bytes::new(), target.name.clone().into());
         }
-        let changed = match (self.source.parked_from(), target.parked_from()) {
-            (None, Some(_)) => without_expiration(&message),
-            (Some(_), None) => with_expiration(&message),
-            _ => None,
-        };
-        Message { properties: changed.map_or(message.properties, Properties::into_bytes), ..message }
+        match (self.source.sets_aside(), target.sets_aside()) {
+            (false, true) => message.with_suspended_expiration(),
+            (true, false) => message.with_resumed_expiration(),
+            _ => message,
+        }
     }
-}
-
-fn without_expiration(message: &Message) -> Option<Properties> {
-    let properties = Properties::parse(message.properties.clone()).ok()?;
-    let expiration = FieldValue::LongStr(properties.expiration()?.into_bytes());
-    let mut view = properties.view().ok()?;
-    view.headers = Some(view.headers.unwrap_or_default().with(PARKED_EXPIRATION, expiration).ok()?);
-    view.expiration = None;
-    Some(view.encode())
-}
-
-fn with_expiration(message: &Message) -> Option<Properties> {
-    let properties = Properties::parse(message.properties.clone()).ok()?;
-    let headers = properties.headers().ok()??;
-    let expiration = headers.get(PARKED_EXPIRATION)?;
-    let mut view = properties.view().ok()?;
-    view.expiration = Some(ShortStr::truncated(expiration.as_text().filter(|it| it.parse::<u64>().is_ok())?));
-    view.headers = Some(headers.without(PARKED_EXPIRATION)).filter(|rest| !rest.is_empty());
-    Some(view.encode())
 }

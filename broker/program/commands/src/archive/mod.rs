@@ -68,7 +68,7 @@ pub fn archive(command: &ArchiveCommand) -> Result<(), Failure> {
 }
 
 /// Prints lines. It is no error if their reader has ended, as `head` does.
-fn print(lines: impl IntoIterator<Item = impl Display>) {
+pub(crate) fn print(lines: impl IntoIterator<Item = impl Display>) {
     let _ = lines.into_iter().try_for_each(|line| writeln!(std::io::stdout(), "{line:#}"));
 }
 

@@ -13,7 +13,7 @@ use holdfast_store::{AddressingStyle, Credentials, Encryption, ReadRetry, Settin
 use jiff::Timestamp;
 
 /// How long after a time the store may still lack its point, although the cluster runs.
-const STORED_WITHIN_MS: u64 = 30_000;
+pub const STORED_WITHIN_MS: u64 = 30_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A restore or a verification makes tens of thousands of requests, and must not end for one of them.
 pub const TIMEOUT: ReadRetry = ReadRetry {
@@ -167,8 +167,7 @@ impl TargetArgs {
     /// Refuses a time in the future. For one of the last seconds, waits until the archive has it. It blocks.
     pub fn wait_for_time(&self, archive: &Archive, head: &mut Head) -> Result<(), Failure> {
         let Some(time_ms) = self.time else { return Ok(()) };
-        let is_stored = |head: &Head| head.newest.is_some_and(|newest| newest.time_ms >= time_ms);
-        if !is_stored(head) && time_ms > wall_ms() {
+        if head.newest.is_none_or(|newest| newest.time_ms < time_ms) && time_ms > wall_ms() {
             let problem = format!("{} is in the future: it is {} now", time_text(time_ms), time_text(wall_ms()));
             return Err(Failure::new(
                 ExitKind::Data,
@@ -176,16 +175,22 @@ impl TargetArgs {
                 "check the time's zone; without a time, the latest point is restored",
             ));
         }
-        let mut is_told = false;
-        while !is_stored(head) && head.ownership == ArchiveOwnership::Open && wall_ms() < time_ms + STORED_WITHIN_MS {
-            if !std::mem::replace(&mut is_told, true) {
-                eprintln!("waiting until the archive has {}", time_text(time_ms));
-            }
-            std::thread::sleep(POLL_INTERVAL);
-            archive.follow(head).map_err(failure)?;
-        }
-        Ok(())
+        wait_for(time_ms, archive, head)
     }
+}
+
+/// For a time of the last seconds, waits until the archive has it. It blocks.
+pub fn wait_for(time_ms: u64, archive: &Archive, head: &mut Head) -> Result<(), Failure> {
+    let is_stored = |head: &Head| head.newest.is_some_and(|newest| newest.time_ms >= time_ms);
+    let mut is_told = false;
+    while !is_stored(head) && head.ownership == ArchiveOwnership::Open && wall_ms() < time_ms + STORED_WITHIN_MS {
+        if !std::mem::replace(&mut is_told, true) {
+            eprintln!("waiting until the archive has {}", time_text(time_ms));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+        archive.follow(head).map_err(failure)?;
+    }
+    Ok(())
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

@@ -30,7 +30,8 @@ use crate::backup::restore_into_running_cluster::{
 };
 use crate::backup::restore_push::{PushArgs, push};
 use crate::backup::source_options::OriginArgs;
-use crate::cluster_client::small_runtime;
+use crate::cluster_client::{MemberConfig, small_runtime};
+use crate::history::replay::{ReplayArgs, replay};
 use crate::offset_gap_option::OffsetGapArgs;
 
 /// The subcommands of `restore`.
@@ -51,6 +52,9 @@ pub enum RestoreCommand {
     /// List the messages that a failover has lost, and append them to their queues, streams and delayed exchanges.
     /// Running it again adds nothing twice.
     LostMessages(Box<LostArgs>),
+    /// Put the messages of a time range into a new queue, stream or topic, also those that were consumed or dropped.
+    /// Running it again adds nothing twice.
+    Replay(Box<ReplayArgs>),
     /// Delete what an incomplete `restore queue`, `restore topic` or `restore vhost` has left in the cluster.
     Abandon(AbandonArgs),
 }
@@ -127,7 +131,7 @@ fn parse_address(text: &str) -> Result<String, InvalidMember> {
 ///
 /// # Errors
 /// See [`ExitKind`].
-pub fn restore(command: &RestoreCommand) -> Result<(), Failure> {
+pub fn restore(command: &RestoreCommand, config: MemberConfig<'_>) -> Result<(), Failure> {
     match command {
         RestoreCommand::Build(args) => build(args),
         RestoreCommand::Push(args) => small_runtime()?.block_on(push(args)),
@@ -135,6 +139,7 @@ pub fn restore(command: &RestoreCommand) -> Result<(), Failure> {
         RestoreCommand::Topic(args) => restore_topic(args),
         RestoreCommand::Vhost(args) => restore_vhost(args),
         RestoreCommand::LostMessages(args) => restore_lost(args),
+        RestoreCommand::Replay(args) => replay(args, config),
         RestoreCommand::Abandon(args) => small_runtime()?.block_on(abandon(args)),
     }
 }

@@ -40,7 +40,7 @@ pub struct QueueSize {
 }
 
 pub struct RestoreClient {
-    members: ClusterClient,
+    pub members: ClusterClient,
     began: Instant,
     told: Option<Instant>,
     /// Without any, dead letters return as ready messages.
@@ -85,14 +85,18 @@ pub fn refuse_incomplete(meta: &MetaMachine, queue: &QueueInfo) -> Result<(), Fa
 
 impl RestoreClient {
     pub fn new(args: &ClusterArgs) -> Result<Self, Failure> {
-        Ok(Self {
-            members: args.members()?,
+        args.members().map(Self::of)
+    }
+
+    pub fn of(members: ClusterClient) -> Self {
+        Self {
+            members,
             began: Instant::now(),
             told: None,
             sources: DeadLetterSources::default(),
             queues: 0,
             messages: 0,
-        })
+        }
     }
 
     /// Sends a step until it is answered.

@@ -68,14 +68,14 @@ pub struct PushArgs {
 #[derive(Debug, Args)]
 pub struct AccessArgs {
     /// The CA that signed the members' certificates.
-    #[arg(long, value_name = "FILE")]
-    ca: PathBuf,
+    #[arg(long, value_name = "FILE", required = true)]
+    ca: Option<PathBuf>,
     /// A certificate for the admin API, signed by that CA.
-    #[arg(long, value_name = "FILE")]
-    cert: PathBuf,
+    #[arg(long, value_name = "FILE", required = true)]
+    cert: Option<PathBuf>,
     /// The certificate's private key.
-    #[arg(long, value_name = "FILE")]
-    key: PathBuf,
+    #[arg(long, value_name = "FILE", required = true)]
+    key: Option<PathBuf>,
     /// The token by which members reject a Kubernetes operator that has been replaced. Leave it out if you run the
     /// command yourself.
     #[arg(long, value_name = "NUMBER")]
@@ -91,8 +91,10 @@ impl AccessArgs {
     /// # Errors
     /// The certificates cannot be used.
     pub fn tls(&self) -> Result<Arc<ClientConfig>, Failure> {
-        let files = TlsFiles { ca: self.ca.clone(), cert: self.cert.clone(), key: self.key.clone() };
-        Certificates::load(&files)?.client()
+        let (Some(ca), Some(cert), Some(key)) = (self.ca.clone(), self.cert.clone(), self.key.clone()) else {
+            return Err(Failure::new(ExitKind::Config, "--to needs a certificate", "add --ca, --cert and --key"));
+        };
+        Certificates::load(&TlsFiles { ca, cert, key })?.client()
     }
 
     /// How long requests are repeated.

@@ -266,7 +266,8 @@ impl Command {
             return Some(format!("{name} prints no list, so --formatter can only be json"));
         }
         let count = args.arguments.len();
-        (!self.takes_arguments(count)).then(|| format!("{name} does not take {count} arguments"))
+        (!self.takes_arguments(count))
+            .then(|| format!("{name} does not take {}", holdfast_recovery::pluralize::counted(count, "argument")))
     }
 }
 
@@ -336,7 +337,7 @@ mod tests {
     #[test]
     fn what_would_be_ignored_is_refused() {
         let cases = [
-            ("list_users extra", Some("does not take 1 arguments")),
+            ("list_users extra", Some("does not take 1 argument")),
             ("list_user_permissions", Some("Usage: rabbitmqctl list_user_permissions USER")),
             ("await_online_nodes", Some("does not take 0 arguments")),
             ("close_all_connections one two", Some("does not take 2 arguments")),

@@ -12,7 +12,7 @@ use crate::responses::errors::Refusal;
 
 /// If a queue delivers nothing for this long, it probably has no more messages.
 const QUIET: Duration = Duration::from_millis(500);
-const CONSUMER: &str = "management";
+const CONSUMER: &str = holdfast_machines::queue::MOVER_TAG;
 
 /// A message that was taken from a queue and is not acknowledged yet.
 pub(crate) struct UnackedMessage {

@@ -67,9 +67,13 @@ fn wait_for_end(process: &str, mut has_ended: impl FnMut() -> bool) {
 
 impl Members {
     pub(crate) async fn bootstrap(count: usize) -> Self {
+        Self::bootstrap_with(&["--members", &count.to_string()]).await
+    }
+
+    /// With these options of `dev`.
+    pub(crate) async fn bootstrap_with(options: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let mut dev =
-            Dev::spawn(program().stdout(Stdio::null()), dir.path(), &["--members", &count.to_string()]).unwrap();
+        let mut dev = Dev::spawn(program().stdout(Stdio::null()), dir.path(), options).unwrap();
         let Description { members, tls } = dev.ready().await.unwrap();
         let disk_of = |member: DevMember| DiskOf {
             name: member.name,

@@ -4,6 +4,7 @@ mod canary;
 mod cloned_disk;
 mod disk_under_another_name;
 mod diverged_replicas;
+mod history_across_a_recovery;
 mod recovery;
 mod recovery_from_damage;
 mod recovery_member_by_member;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use holdfast_e2e::pika;
 use holdfast_server::storage::data_dir::{DEV_CLUSTER_ID, DataDir};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cluster_fixture::program;
 use crate::prerequisites::{Prerequisite, lacks};
@@ -51,6 +51,10 @@ fn unpacked(file: &Path) -> tempfile::TempDir {
     dir
 }
 
+fn keys_of(format: &Path, unpacked: &Path) -> PathBuf {
+    Some(format.join("keys")).filter(|keys| keys.exists()).unwrap_or_else(|| unpacked.join("keys"))
+}
+
 fn expected(format: &Path) -> Value {
     serde_json::from_slice(&std::fs::read(format.join("expected.json")).unwrap()).unwrap()
 }
@@ -77,8 +81,7 @@ fn archives_written_by_released_versions_restore_the_same_messages() {
     assert!(!formats.is_empty());
     for format in formats {
         let dir = unpacked(&format.join("archive.tar.xz"));
-        let (archive, keys, data) = (dir.path().join("archive"), format.join("keys"), dir.path().join("data"));
-        let keys = if keys.exists() { keys } else { dir.path().join("keys") };
+        let (archive, keys, data) = (dir.path().join("archive"), keys_of(&format, dir.path()), dir.path().join("data"));
         said(program().args(["archive", "verify"]).arg(&archive).arg("--keys-path").arg(&keys).output().unwrap());
         // The new cluster is one that `dev` starts. It corrects the addresses.
         DataDir::open_for_dev(&data, Duration::ZERO).unwrap();
@@ -89,5 +92,42 @@ fn archives_written_by_released_versions_restore_the_same_messages() {
         said(build.output().unwrap());
         std::fs::write(data.join(DEV_CLUSTER_ID), "restored").unwrap();
         assert_eq!(read(&format, &data), expected(&format), "{}", format.display());
+    }
+}
+
+/// What a released archive's history must say of one queue, according to the script that wrote it.
+struct KnownQueue {
+    release: &'static str,
+    vhost: &'static str,
+    queue: &'static str,
+    fates: Value,
+}
+
+#[test]
+fn archives_written_by_released_versions_give_a_history() {
+    let known = |release, vhost, queue, fates| KnownQueue { release, vhost, queue, fates };
+    let table = [
+        known("archive-1", "shop", "ranked", json!({ "waiting": 260, "sent": 40 })),
+        known("archive-1", "shop", "timed", json!({ "waiting": 270, "dead-lettered": 30 })),
+        known("720532a3", "/", "inbox", json!({ "acknowledged": 20 })),
+        known("720532a3", "/", "trimmed", json!({ "waiting": 50, "deleted": 150 })),
+        known("5c2e8d3b", "/", "profiles#0", json!({ "waiting": 250, "replaced": 955 })),
+        known("a93be347", "/", "jobs", json!({ "waiting": 50, "sent": 5, "dead-lettered": 5 })),
+        known("ee771676", "/", "transfers#0", json!({ "waiting": 6, "aborted": 15, "uncommitted": 3 })),
+        known("ee771676", "/", "short#0", json!({ "waiting": 1, "retention": 6 })),
+        known("d39507ab", "/", "ballast", json!({ "purged": 32 })),
+    ];
+    for format in formats("archive.tar.xz") {
+        let dir = unpacked(&format.join("archive.tar.xz"));
+        let rows = Vec::from_iter(table.iter().filter(|row| format.ends_with(row.release)));
+        assert!(!rows.is_empty(), "add a row for {}", format.display());
+        for KnownQueue { release, vhost, queue, fates } in rows {
+            let mut command = program();
+            command.args(["history", "--output=json", "--summary", "--vhost", vhost]);
+            command.arg("--archive").arg(dir.path().join("archive"));
+            let history = said(command.arg("--keys-path").arg(keys_of(&format, dir.path())).output().unwrap());
+            let history: Value = serde_json::from_str(&history).unwrap();
+            assert_eq!(&history["summary"]["queues"][queue], fates, "{queue} of {release}");
+        }
     }
 }
