@@ -202,6 +202,16 @@ mutations! {
     RateIgnored,
     /// A target stores the messages of a round that it has closed.
     ClosedRoundStores,
+    /// History takes the messages that a job has moved or deleted for acknowledged ones.
+    MovedCalledAcknowledged,
+    /// History does not notice that a Kafka transaction is aborted.
+    AbortForgottenByHistory,
+    /// After a hole in the archive, history lists the messages again that it knew before.
+    KnownMessagesListedAgain,
+    /// History does not report a hole in the archive.
+    HoleUnreported,
+    /// History loses the end of a message that has waited for long.
+    LateEndForgotten,
     /// A job removes all messages of a round, also those that its target has refused.
     UnstoredMessagesRemoved,
     /// A message that a job has marked returns to its place.
@@ -406,6 +416,7 @@ impl Mutation {
             Self::FailedSyncRetried => Profile::Fault(21),
             Self::SnapshotCountedEarly => Profile::Fault(27),
             Self::ArchivedBeforePage | Self::BacklogWithoutLimit | Self::PageOverwritten => Profile::Archive,
+            Self::KnownMessagesListedAgain | Self::HoleUnreported | Self::LateEndForgotten => Profile::Archive,
             Self::SharedPartsPruned => Profile::Streams,
             Self::GateIgnored | Self::LateAnswerCounted | Self::SilentLeaderNotBehind | Self::IncarnationIgnored => {
                 Profile::Archive
@@ -430,6 +441,7 @@ impl Mutation {
             | Self::StreamNotWarnedOf => Profile::Streams,
             Self::RateIgnored
             | Self::ClosedRoundStores
+            | Self::MovedCalledAcknowledged
             | Self::UnstoredMessagesRemoved
             | Self::MarkedMessageReturns
             | Self::CancelledWithOpenRound => Profile::Jobs,
@@ -440,6 +452,7 @@ impl Mutation {
             | Self::LoadNeverBlamed => Profile::Slow,
             Self::UndecidedRead
             | Self::AbortedRead
+            | Self::AbortForgottenByHistory
             | Self::AbortedCompacted
             | Self::MarkersNotResent
             | Self::OffsetsNotInDecision

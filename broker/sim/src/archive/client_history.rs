@@ -11,8 +11,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use holdfast_machines::queue::Fate;
+
+use super::{Listed, MessageHistory};
 use crate::Violation;
-use crate::client::{DEAD_LETTER_QUEUE, POISONED, PoisonHandling};
+use crate::client::{DEAD_LETTER_QUEUE, DELIVERY_LIMIT, POISONED, PoisonHandling};
 use crate::ledger::{Ledger, MessageId, Step};
 
 const NEVER: u64 = u64::MAX;
@@ -21,7 +24,7 @@ const NEVER: u64 = u64::MAX;
 pub type Contents = BTreeMap<String, Vec<MessageId>>;
 
 /// The virtual time of each step of a message.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 struct Times {
     sent: u64,
     confirmed: u64,
@@ -117,6 +120,63 @@ impl ClientHistory {
             }
         }
         Ok(())
+    }
+}
+
+impl ClientHistory {
+    /// Checks that a history has each message with the fate that its clients know, unless it reports a hole there.
+    ///
+    /// # Errors
+    /// The first message for which that does not hold.
+    pub fn check_history(&self, history: &MessageHistory) -> Result<(), Violation> {
+        for (queue, messages) in &self.queues {
+            let listed = history.by_id(queue)?;
+            if let Some(id) = listed.keys().find(|id| !messages.contains_key(id)) {
+                return Err(Violation(format!("history has {id:?} of queue {queue}, which was never sent")));
+            }
+            for (id, times) in messages {
+                let objection = match listed.get(id) {
+                    Some(one) => times.objection(one, PoisonHandling::of(queue, *id), history),
+                    // A dead letter arrives some time after its original was confirmed.
+                    None if queue == DEAD_LETTER_QUEUE && times.settling == NEVER => None,
+                    None if queue == DEAD_LETTER_QUEUE => {
+                        (!history.has_hole(queue, times.sent..=times.settling)).then_some("is missing")
+                    }
+                    None => (times.confirmed != NEVER && !history.has_hole(queue, times.sent..=times.confirmed))
+                        .then_some("is missing"),
+                };
+                if let Some(why) = objection {
+                    let (one, holes) = (listed.get(id), &history.holes);
+                    return Err(Violation(format!(
+                        "in history, {id:?} of {queue} {why}: {one:?}, {times:?}, {holes:?}"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Times {
+    fn objection(&self, listed: &Listed, handling: PoisonHandling, history: &MessageHistory) -> Option<&'static str> {
+        // A dead letter stays in its queue until its target has it.
+        let last = if handling == PoisonHandling::Taken { self.durable } else { NEVER };
+        let is_whole = !history.has_hole(&listed.queue, self.sent..=last);
+        let is_settled = self.durable != NEVER && handling == PoisonHandling::Taken;
+        let (is_right, why) = match listed.fate {
+            Fate::Acknowledged | Fate::Sent if is_whole && listed.deliveries == 0 => (false, "was never delivered"),
+            Fate::Acknowledged | Fate::Sent => {
+                (self.settling != NEVER && handling == PoisonHandling::Taken, "is acknowledged, which no client did")
+            }
+            Fate::DeadLettered if handling == PoisonHandling::Returned && is_whole => {
+                (listed.deliveries > DELIVERY_LIMIT, "has fewer deliveries than its limit")
+            }
+            Fate::DeadLettered => (listed.queue == POISONED, "is dead-lettered without an exchange"),
+            Fate::Waiting => (!is_settled || !is_whole || history.has_successor, "waits after its acknowledgement"),
+            Fate::Unknown => (!is_whole, "has no fate, although no entry is missing"),
+            _ => (false, "has a fate that no client has caused"),
+        };
+        (!is_right).then_some(why)
     }
 }
 

@@ -51,6 +51,11 @@ fn until(
     Ok(())
 }
 
+fn check_history(world: &mut World) -> Result<(), Violation> {
+    let history = super::message_history(world)?;
+    archived(world)?.history.check_history(&history)
+}
+
 /// Whether a standby was told to promote. If none was, a hand-over is taken back.
 pub(crate) fn has_successor(world: &mut World) -> bool {
     let Some(archived) = world.archive.as_deref_mut() else { return false };
@@ -81,6 +86,7 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, Violation> 
         points.all(|point| point == archived.checker.head.newest)
     })?;
     until(world, 5 * SECOND_US, "a gap is not reported", has_reported_gaps)?;
+    check_history(world)?;
     let archived = archived(world)?;
     if let Some(gap) = archived.gaps().first().filter(|_| archived.plan.is_calm && archived.has_ample_backlog()) {
         return Err(Violation(format!("there is a gap although the backlog was enough: {gap:?}")));
@@ -185,6 +191,7 @@ struct Successor {
 /// What does not hold.
 pub(crate) fn take_over(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
     let Successor { disk, restore, claim } = await_successor(world)?;
+    check_history(world)?;
     archived(world)?.begin_cluster(disk, restore, Some(claim.promotion), plan)?;
     Ok(Summary {
         points: archived(world)?.checker.points.len() as u64,

@@ -8,6 +8,7 @@
 //! | `object_store` | the store and its faults |
 //! | `restore_point_checker` | rebuilds every point as soon as it is stored, and compares its groups with their sources |
 //! | `client_history` | when clients were told what, and what a point must therefore have |
+//! | `message_history` | what `history` and a replay make of the archive, for comparison with the clients' ledgers |
 //! | `standby` | a standby: the production reader on a disk of its own |
 //! | `operator` | repeats requests for backups and hand-overs, and watches what members report and keep |
 //! | `final_checks` | after the faults: the last point, retention, a new cluster; or one successor that has lost nothing |
@@ -17,6 +18,7 @@
 mod client_history;
 mod fault_plan;
 mod final_checks;
+mod message_history;
 mod object_store;
 mod operator;
 mod restore_point_checker;
@@ -25,6 +27,7 @@ mod standby;
 pub use fault_plan::{ArchiveFault, ArchivePlan};
 pub(crate) use fault_plan::{SMALL_DISK_BYTES, plan};
 pub(crate) use final_checks::{earlier_and_last, has_successor, promoted_disk, restore, take_over};
+pub(crate) use message_history::{Listed, MessageHistory, message_history};
 pub use object_store::{Caller, StoreFault};
 pub(crate) use operator::{heal, inject, reconcile};
 

@@ -109,6 +109,10 @@ impl PointChecker {
         }
     }
 
+    pub(super) fn has_right_clocks(&self) -> bool {
+        self.clocks == Clocks::Right
+    }
+
     pub fn archived(&self, key: RaftGroupKey) -> u64 {
         self.archived.get(&key).copied().unwrap_or(0)
     }

@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use holdfast_machines::queue::{JobCounts, JobState, JobSummary};
+use holdfast_machines::queue::{Fate, JobCounts, JobState, JobSummary};
 
 use super::queues::{Queue, Source};
 use crate::Violation;
+use crate::archive::{Listed, MessageHistory};
 use crate::ledger::MessageId;
 
 /// The header that jobs select by.
@@ -189,6 +190,37 @@ impl JobHistory {
             Some((id, message)) => Err(Violation(format!("{id:?} is lost: {message:?}"))),
             None => Ok(()),
         }
+    }
+
+    /// Checks the fates that the archive tells, in each queue that a message has passed.
+    pub(super) fn check_history(&self, history: &MessageHistory) -> Result<(), Violation> {
+        let mut stays: BTreeMap<MessageId, Vec<&Listed>> = BTreeMap::new();
+        history
+            .listed
+            .iter()
+            .filter_map(|it| Some((it.id?, it)))
+            .for_each(|(id, it)| stays.entry(id).or_default().push(it));
+        let is_whole = Queue::all().all(|queue| !history.has_hole(&queue.name(), 0..=history.end_us));
+        for (id, message) in &self.messages {
+            let stays = stays.remove(id).unwrap_or_default();
+            let count = |fate: Fate| stays.iter().filter(|it| it.fate == fate).count();
+            let job = self.job_that_takes(message);
+            let passed_on = count(Fate::Moved) + count(Fate::DeadLettered);
+            let objections = [
+                (count(Fate::Acknowledged) > usize::from(message.acked_us.is_some()), "is acknowledged too often"),
+                (count(Fate::Deleted) > usize::from(job.is_some_and(|it| it.target.is_none())), "is deleted by no job"),
+                (count(Fate::Moved) > 0 && job.is_none_or(|it| it.target.is_none()), "is moved by no job"),
+                (is_whole && message.confirmed_us.is_some() && stays.len() <= passed_on, "has not arrived"),
+                (
+                    is_whole && message.consumed_us.is_some() && count(Fate::Acknowledged) + count(Fate::Waiting) == 0,
+                    "was consumed, and has another fate",
+                ),
+            ];
+            if let Some((_, why)) = objections.into_iter().find(|(applies, _)| *applies) {
+                return Err(Violation(format!("in history, {id:?} {why}: {stays:?}, {message:?}")));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn consumed_count(&self) -> u64 {

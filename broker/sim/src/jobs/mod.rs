@@ -57,6 +57,8 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     if archive::has_successor(world) {
         let (disk, moments) = archive::promoted_disk(world)?;
         origins.push(Origin { disk, moments });
+        let history = archive::message_history(world)?;
+        world.shared_model.borrow().jobs.check_history(&history)?;
         delivery_rate::judge(world, busy_us)?;
     } else {
         run::recover(world, plan)?;

@@ -3,8 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_machines::queue::Fate;
+
 use super::transaction_checker::Transactions;
 use crate::Violation;
+use crate::archive::MessageHistory;
 
 /// A topic and a partition's index.
 pub type Partition = (&'static str, i32);
@@ -128,6 +131,37 @@ impl KafkaHistory {
             ))),
             None => Ok(()),
         }
+    }
+
+    /// Checks that the archive tells of each acknowledged record, and of none as committed that was not.
+    pub(crate) fn check_history(&self, history: &MessageHistory) -> Result<(), Violation> {
+        for partition @ (topic, index) in PARTITIONS {
+            let name = format!("{topic}#{index}");
+            let (listed, has_hole) = (history.by_offset(&name)?, history.has_hole(&name, 0..=history.end_us));
+            let check = |offset: u64, is_possible: &dyn Fn(Fate) -> bool| {
+                let fate = listed.get(&offset).map(|one| one.fate);
+                match fate.map_or(has_hole, |fate| is_possible(fate) || (has_hole && fate == Fate::Unknown)) {
+                    true => Ok(()),
+                    false => Err(Violation(format!("history has {fate:?} at offset {offset} of {name}"))),
+                }
+            };
+            let is_hidden = |fate| matches!(fate, Fate::Aborted | Fate::Uncommitted);
+            let records = self.required.records.range((partition, 0)..=(partition, u64::MAX));
+            let last_of_key: BTreeMap<u8, u64> = records.clone().map(|((_, offset), it)| (it.key, *offset)).collect();
+            for ((_, offset), record) in records {
+                let may_be_replaced = topic == TABLE && (record.is_tombstone || last_of_key[&record.key] > *offset);
+                check(*offset, &|fate| !is_hidden(fate) && (fate != Fate::Replaced || may_be_replaced))?;
+            }
+            for (number, transaction) in self.transactions.all.iter().enumerate().skip(self.transactions.whole_from) {
+                let is_committed = self.required.transactions.contains(&number);
+                for written in transaction.records.iter().filter(|it| it.partition == partition) {
+                    check(written.offset, &|fate| {
+                        if is_hidden(fate) { !is_committed } else { transaction.may_commit }
+                    })?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// A partition has the records of each producer in the order in which it sent them.

@@ -108,6 +108,8 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     let summary = Summary { consumed, ..run::judge(world, plan)? };
     if plan.archive.is_some() {
         let [_, last] = crate::archive::earlier_and_last(world, holdfast_archive::Promotion::Failover)?;
+        let history = crate::archive::message_history(world)?;
+        world.shared_model.borrow().kafka.check_history(&history)?;
         origin = Some((owed(world), last));
     }
     if let Some((mut owed, disk)) = origin {

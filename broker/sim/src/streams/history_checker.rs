@@ -3,7 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_machines::queue::Fate;
+
 use crate::Violation;
+use crate::archive::MessageHistory;
 use crate::ledger::MessageId;
 use crate::run_plan::SECOND_US;
 use crate::world::EPOCH_MS;
@@ -352,4 +355,32 @@ impl RequiredState {
 
 fn end_in(offsets: &MessagesByOffset, stream: Stream) -> u64 {
     offsets.range((stream, 0)..=(stream, u64::MAX)).next_back().map_or(0, |((_, offset), _)| offset + 1)
+}
+
+impl RequiredState {
+    /// Checks that the archive tells of each message at the offset at which readers got it, also after retention.
+    pub(super) fn check_history(&self, history: &MessageHistory) -> Result<(), Violation> {
+        let (mut unlisted, mut is_whole) = (self.confirmed.clone(), true);
+        for stream in Stream::ALL {
+            let (listed, has_hole) =
+                (history.by_offset(stream.name())?, history.has_hole(stream.name(), 0..=history.end_us));
+            for ((_, offset), id) in self.seen.range((stream, 0)..=(stream, u64::MAX)) {
+                let is_right = listed.get(offset).map_or(has_hole, |one| {
+                    let may_be_gone = !stream.keeps_all() && (one.fate == Fate::Retention || has_hole);
+                    one.id == Some(*id) && (one.fate == Fate::Waiting || may_be_gone)
+                });
+                if !is_right {
+                    return Err(Violation(format!(
+                        "history has {:?} for {id:?} at {offset} of {stream:?}",
+                        listed.get(offset)
+                    )));
+                }
+            }
+            for id in listed.values().filter_map(|one| one.id) {
+                unlisted.remove(&id);
+            }
+            is_whole &= !has_hole;
+        }
+        unlisted.first().filter(|_| is_whole).map_or(Ok(()), |id| Err(Violation(format!("history lacks {id:?}"))))
+    }
 }

@@ -74,6 +74,8 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
     let is_switchover = kind == Kind::Archive && promotion_of(seed) == Promotion::Switchover;
     if kind == Kind::Archive {
         let [earlier, last] = crate::archive::earlier_and_last(world, promotion_of(seed))?;
+        let history = crate::archive::message_history(world)?;
+        world.shared_model.borrow().streams.required.check_history(&history)?;
         origins.extend([
             (earlier, RequiredState::default()),
             (last, world.shared_model.borrow().streams.required.clone()),
