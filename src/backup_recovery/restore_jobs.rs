@@ -71,6 +71,8 @@ pub struct BrokerJob<'a> {
     pub args: Vec<String>,
     /// Is the Job deleted automatically? False if its result must be recorded first.
     pub expires: bool,
+    /// Does it serve one client, instead of calling the cluster? Then it gets no certificates, and is never retried.
+    pub serves_once: bool,
 }
 
 pub fn data() -> String {
@@ -106,8 +108,9 @@ fn job_with(cluster: &ValidatedCluster, broker_job: BrokerJob<'_>, extra: PodPar
     if let Some(overrides) = cluster.template.overrides.as_ref().filter(|_| !cluster.frozen) {
         merge(&mut pod, &placement(&overrides["spec"]));
     }
+    let retries = if cluster.proves_backup { VERIFICATION_RETRIES } else { RETRIES };
     let mut spec = json!({ "spec": {
-        "backoffLimit": if cluster.proves_backup { VERIFICATION_RETRIES } else { RETRIES },
+        "backoffLimit": if broker_job.serves_once { 0 } else { retries },
         "template": { "metadata": { "labels": broker_job.labels }, "spec": pod },
     }});
     if broker_job.expires {
@@ -128,10 +131,12 @@ fn pod(cluster: &ValidatedCluster, broker_job: &BrokerJob<'_>, extra: PodParts) 
     if let Some((source, snapshot)) = broker_job.reads {
         parts.add_volume(DATA_PATH, ephemeral_volume(cluster, "snapshot", claim(cluster, source, snapshot)));
     }
-    parts.add_secret("tls", TLS_PATH, secret_source(&cluster.names.tls_secret()));
+    if !broker_job.serves_once {
+        parts.add_secret("tls", TLS_PATH, secret_source(&cluster.names.tls_secret()));
+    }
     parts.extend(extra);
     PodSpec {
-        restart_policy: Some("OnFailure".into()),
+        restart_policy: Some(if broker_job.serves_once { "Never" } else { "OnFailure" }.into()),
         // More time would not help: the program ignores SIGTERM, and everything that it has sent has arrived.
         termination_grace_period_seconds: Some(GRACE_SECONDS),
         service_account_name: Some(cluster.names.client_service()),

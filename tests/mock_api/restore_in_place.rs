@@ -12,6 +12,7 @@ use super::*;
 
 mod admission;
 mod archive;
+mod history_and_replay;
 mod interrupted;
 mod lost_messages;
 

@@ -9392,6 +9392,10 @@ spec:
       name: Point-Time
       priority: 1
       type: string
+    - jsonPath: .status.replay.holeCount
+      name: Holes
+      priority: 1
+      type: integer
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       priority: 1
@@ -9399,7 +9403,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "Restores a queue, a topic or a whole virtual host from a backup or an archive into a running MessageQueueCluster, or the messages that a failover has lost. It runs once, so the object can stay. Its spec is immutable: create another restore instead. holdfast.dev/v1beta1 has the same fields, and describes them."
+        description: "Restores a queue, a topic or a whole virtual host from a backup or an archive into a running MessageQueueCluster, or the messages that a failover has lost. It also replays past messages, and serves their history. It runs once, so the object can stay. Its spec is immutable: create another restore instead. holdfast.dev/v1beta1 has the same fields, and describes them."
         properties:
           spec:
             properties:
@@ -9595,6 +9599,89 @@ spec:
                 x-kubernetes-validations:
                 - message: name either a backup or volumeSnapshots or an archive, not several
                   rule: "(has(self.backup) ? 1 : 0) + (has(self.volumeSnapshots) ? 1 : 0) + (has(self.archive) ? 1 : 0) == 1"
+              history:
+                nullable: true
+                properties:
+                  bodies:
+                    type: boolean
+                  bodyContains:
+                    maxLength: 4096
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  by:
+                    enum:
+                    - arrival
+                    - end
+                    - null
+                    nullable: true
+                    type: string
+                  fates:
+                    items:
+                      enum:
+                      - waiting
+                      - acknowledged
+                      - sent
+                      - rejected
+                      - delivery-limit
+                      - expired
+                      - length-limit
+                      - retention
+                      - purged
+                      - queue-deleted
+                      - dead-lettered
+                      - moved
+                      - deleted
+                      - moved-or-deleted
+                      - replaced
+                      - aborted
+                      - uncommitted
+                      - unknown
+                      type: string
+                    maxItems: 32
+                    type: array
+                  json:
+                    type: boolean
+                  queue:
+                    maxLength: 255
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  selector:
+                    maxLength: 4096
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  since:
+                    format: date-time
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  summary:
+                    type: boolean
+                  tokenSha256:
+                    maxLength: 64
+                    minLength: 64
+                    pattern: ^[0-9a-f]+$
+                    type: string
+                  until:
+                    format: date-time
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  vhost:
+                    default: /
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                required:
+                - tokenSha256
+                type: object
+                x-kubernetes-validations:
+                - message: since must not be later than until
+                  rule: "!has(self.since) || !has(self.until) || self.since <= self.until"
               lostMessages:
                 nullable: true
                 properties:
@@ -9646,6 +9733,93 @@ spec:
                 - name
                 - newName
                 type: object
+              replay:
+                nullable: true
+                properties:
+                  bodyContains:
+                    maxLength: 4096
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  by:
+                    enum:
+                    - arrival
+                    - end
+                    - null
+                    nullable: true
+                    type: string
+                  fates:
+                    items:
+                      enum:
+                      - waiting
+                      - acknowledged
+                      - sent
+                      - rejected
+                      - delivery-limit
+                      - expired
+                      - length-limit
+                      - retention
+                      - purged
+                      - queue-deleted
+                      - dead-lettered
+                      - moved
+                      - deleted
+                      - moved-or-deleted
+                      - replaced
+                      - aborted
+                      - uncommitted
+                      - unknown
+                      type: string
+                    maxItems: 32
+                    type: array
+                  newName:
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                  newVhost:
+                    maxLength: 255
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  queue:
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                  selector:
+                    maxLength: 4096
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  since:
+                    format: date-time
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  until:
+                    format: date-time
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  vhost:
+                    default: /
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                required:
+                - newName
+                - queue
+                type: object
+                x-kubernetes-validations:
+                - message: replay needs since, the beginning of the time range
+                  rule: has(self.since)
+                - message: since must not be later than until
+                  rule: "!has(self.since) || !has(self.until) || self.since <= self.until"
+                - message: "newName must differ from queue: a replay never writes to the original"
+                  rule: self.newName != self.queue
+                - message: "aborted and uncommitted records cannot be replayed: remove them from fates"
+                  rule: "!has(self.fates) || !('aborted' in self.fates || 'uncommitted' in self.fates)"
               topic:
                 nullable: true
                 properties:
@@ -9691,8 +9865,14 @@ spec:
             - from
             type: object
             x-kubernetes-validations:
-            - message: name either a queue or a vhost or a topic or lostMessages, not several
-              rule: "(has(self.queue) ? 1 : 0) + (has(self.topic) ? 1 : 0) + (has(self.vhost) ? 1 : 0) + (has(self.lostMessages) ? 1 : 0) == 1"
+            - message: >-
+                name either a queue or a vhost or a topic or lostMessages or replay or history,
+                not several
+              rule: "(has(self.queue) ? 1 : 0) + (has(self.topic) ? 1 : 0) + (has(self.vhost) ? 1 : 0) + (has(self.lostMessages) ? 1 : 0) + (has(self.replay) ? 1 : 0) + (has(self.history) ? 1 : 0) == 1"
+            - message: >-
+                replay and history need from.archive, without time, point, backup and
+                afterFailover
+              rule: "!(has(self.replay) || has(self.history)) || (has(self.from.archive) && !has(self.from.archive.time) && !has(self.from.archive.point) && !has(self.from.archive.backup) && !(has(self.from.archive.afterFailover) && self.from.archive.afterFailover))"
             - message: "lostMessages needs from.archive.afterFailover: true"
               rule: "!has(self.lostMessages) || (has(self.from.archive) && has(self.from.archive.afterFailover) && self.from.archive.afterFailover)"
             - message: use lostMessages for what a topic has lost in a failover
@@ -9892,6 +10072,9 @@ spec:
                 - message
                 - reason
                 type: object
+              historyPod:
+                nullable: true
+                type: string
               lostMessages:
                 nullable: true
                 properties:
@@ -9969,6 +10152,28 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              replay:
+                nullable: true
+                properties:
+                  fates:
+                    additionalProperties:
+                      format: int64
+                      type: integer
+                    type: object
+                  holeCount:
+                    default: 0
+                    format: int64
+                    type: integer
+                  holes:
+                    items:
+                      type: string
+                    type: array
+                  leftOut:
+                    additionalProperties:
+                      format: int64
+                      type: integer
+                    type: object
+                type: object
               snapshots:
                 items:
                   properties:
@@ -10052,6 +10257,10 @@ spec:
       name: Point-Time
       priority: 1
       type: string
+    - jsonPath: .status.replay.holeCount
+      name: Holes
+      priority: 1
+      type: integer
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       priority: 1
@@ -10059,7 +10268,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: "Restores a queue, a topic or a whole virtual host from a backup or an archive into a running MessageQueueCluster, or the messages that a failover has lost. It runs once, so the object can stay. Its spec is immutable: create another restore instead."
+        description: "Restores a queue, a topic or a whole virtual host from a backup or an archive into a running MessageQueueCluster, or the messages that a failover has lost. It also replays past messages, and serves their history. It runs once, so the object can stay. Its spec is immutable: create another restore instead."
         properties:
           spec:
             description: |-
@@ -10082,9 +10291,9 @@ spec:
                 type: object
               deadlineSeconds:
                 default: 1800
-                description: >-
-                  Timeout of the restore, in seconds. Partial data is then removed, but appended
-                  `lostMessages` stay.
+                description: |-
+                  Timeout of the restore, in seconds. Partial data is then removed, but appended `lostMessages` and the queue of a
+                  `replay` stay.
                 format: int32
                 maximum: 86400.0
                 minimum: 10.0
@@ -10106,7 +10315,7 @@ spec:
                       allowPartial:
                         description: |-
                           Accept a point at which restored queues are behind, or one more than 5 s before `time`. With `afterFailover`:
-                          take what the former primary has archived so far.
+                          take what the former primary has archived so far. With `replay`: accept holes in the queue's entries.
                         type: boolean
                       backup:
                         description: >-
@@ -10355,6 +10564,109 @@ spec:
                 x-kubernetes-validations:
                 - message: name either a backup or volumeSnapshots or an archive, not several
                   rule: "(has(self.backup) ? 1 : 0) + (has(self.volumeSnapshots) ? 1 : 0) + (has(self.archive) ? 1 : 0) == 1"
+              history:
+                description: |-
+                  Report from `from.archive` what happened to messages, to one client of a forwarded port. `kubectl holdfast
+                  history` sets this field, and is that client. It changes nothing, and the cluster may be down.
+                nullable: true
+                properties:
+                  bodies:
+                    description: Include the messages' bodies.
+                    type: boolean
+                  bodyContains:
+                    description: Only the messages with this text in their bodies.
+                    maxLength: 4096
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  by:
+                    description: "Whether a message's `arrival` or its `end` must be in the range. Default: `arrival`."
+                    enum:
+                    - arrival
+                    - end
+                    - null
+                    nullable: true
+                    type: string
+                  fates:
+                    description: |-
+                      Only the messages with one of these fates. Default for a history: all. Default for a replay: all but `waiting`,
+                      `dead-lettered`, `moved`, `deleted`, `moved-or-deleted`, `replaced`, `aborted` and `uncommitted`.
+                    items:
+                      description: What became of a message.
+                      enum:
+                      - waiting
+                      - acknowledged
+                      - sent
+                      - rejected
+                      - delivery-limit
+                      - expired
+                      - length-limit
+                      - retention
+                      - purged
+                      - queue-deleted
+                      - dead-lettered
+                      - moved
+                      - deleted
+                      - moved-or-deleted
+                      - replaced
+                      - aborted
+                      - uncommitted
+                      - unknown
+                      type: string
+                    maxItems: 32
+                    type: array
+                  json:
+                    description: Send JSON instead of text.
+                    type: boolean
+                  queue:
+                    description: "A queue, stream, super stream or Kafka topic. Default: all of the virtual host."
+                    maxLength: 255
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  selector:
+                    description: Only the messages for which this condition is true, such as `kind = 'bad'`.
+                    maxLength: 4096
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  since:
+                    description: >-
+                      The beginning of the time range, RFC 3339, such as `2026-12-24T09:00:00Z`. A
+                      replay requires it.
+                    format: date-time
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  summary:
+                    description: Only count the messages by their fate.
+                    type: boolean
+                  tokenSha256:
+                    description: The SHA-256 of the token that the client must send, in lower-case hexadecimal.
+                    maxLength: 64
+                    minLength: 64
+                    pattern: ^[0-9a-f]+$
+                    type: string
+                  until:
+                    description: "The end of the time range, RFC 3339. Default: the end of the archive."
+                    format: date-time
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  vhost:
+                    default: /
+                    description: The virtual host.
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                required:
+                - tokenSha256
+                type: object
+                x-kubernetes-validations:
+                - message: since must not be later than until
+                  rule: "!has(self.since) || !has(self.until) || self.since <= self.until"
               lostMessages:
                 description: |-
                   List the messages that a failover has lost, and append them to their queues, streams and delayed exchanges. `{}`
@@ -10390,8 +10702,8 @@ spec:
               offsetGap:
                 description: |-
                   How many offsets each restored stream and topic skips before its next record; 0 leaves no gap. Running readers and
-                  external checkpoints must then be reset. It has no effect on queues or `lostMessages`. Default: all offsets
-                  that its name may have used.
+                  external checkpoints must then be reset. It has no effect on queues, `lostMessages` or `replay`. Default: all
+                  offsets that its name may have used.
                 format: int64
                 maximum: 1000000000000000.0
                 minimum: 0.0
@@ -10427,6 +10739,115 @@ spec:
                 - name
                 - newName
                 type: object
+              replay:
+                description: |-
+                  Copy the messages of a time range from `from.archive` into a new queue, which is usable while it fills. The queue
+                  stays if the restore fails or is deleted, and another restore with the same `replay` continues it.
+                nullable: true
+                properties:
+                  bodyContains:
+                    description: Only the messages with this text in their bodies.
+                    maxLength: 4096
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  by:
+                    description: "Whether a message's `arrival` or its `end` must be in the range. Default: `arrival`."
+                    enum:
+                    - arrival
+                    - end
+                    - null
+                    nullable: true
+                    type: string
+                  fates:
+                    description: |-
+                      Only the messages with one of these fates. Default for a history: all. Default for a replay: all but `waiting`,
+                      `dead-lettered`, `moved`, `deleted`, `moved-or-deleted`, `replaced`, `aborted` and `uncommitted`.
+                    items:
+                      description: What became of a message.
+                      enum:
+                      - waiting
+                      - acknowledged
+                      - sent
+                      - rejected
+                      - delivery-limit
+                      - expired
+                      - length-limit
+                      - retention
+                      - purged
+                      - queue-deleted
+                      - dead-lettered
+                      - moved
+                      - deleted
+                      - moved-or-deleted
+                      - replaced
+                      - aborted
+                      - uncommitted
+                      - unknown
+                      type: string
+                    maxItems: 32
+                    type: array
+                  newName:
+                    description: >-
+                      The name of the new queue. It must be free, unless a restore with the same
+                      `replay` has created the queue.
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                  newVhost:
+                    description: "The existing virtual host of the new queue. Default: that of the original."
+                    maxLength: 255
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  queue:
+                    description: >-
+                      The original queue, stream, super stream or Kafka topic. It may have been
+                      deleted.
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                  selector:
+                    description: Only the messages for which this condition is true, such as `kind = 'bad'`.
+                    maxLength: 4096
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  since:
+                    description: >-
+                      The beginning of the time range, RFC 3339, such as `2026-12-24T09:00:00Z`. A
+                      replay requires it.
+                    format: date-time
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  until:
+                    description: "The end of the time range, RFC 3339. Default: the end of the archive."
+                    format: date-time
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  vhost:
+                    default: /
+                    description: The virtual host of the original.
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                required:
+                - newName
+                - queue
+                type: object
+                x-kubernetes-validations:
+                - message: replay needs since, the beginning of the time range
+                  rule: has(self.since)
+                - message: since must not be later than until
+                  rule: "!has(self.since) || !has(self.until) || self.since <= self.until"
+                - message: "newName must differ from queue: a replay never writes to the original"
+                  rule: self.newName != self.queue
+                - message: "aborted and uncommitted records cannot be replayed: remove them from fates"
+                  rule: "!has(self.fates) || !('aborted' in self.fates || 'uncommitted' in self.fates)"
               topic:
                 description: The Kafka topic, super stream or stream to restore, with its consumers' offsets.
                 nullable: true
@@ -10482,8 +10903,14 @@ spec:
             - from
             type: object
             x-kubernetes-validations:
-            - message: name either a queue or a vhost or a topic or lostMessages, not several
-              rule: "(has(self.queue) ? 1 : 0) + (has(self.topic) ? 1 : 0) + (has(self.vhost) ? 1 : 0) + (has(self.lostMessages) ? 1 : 0) == 1"
+            - message: >-
+                name either a queue or a vhost or a topic or lostMessages or replay or history,
+                not several
+              rule: "(has(self.queue) ? 1 : 0) + (has(self.topic) ? 1 : 0) + (has(self.vhost) ? 1 : 0) + (has(self.lostMessages) ? 1 : 0) + (has(self.replay) ? 1 : 0) + (has(self.history) ? 1 : 0) == 1"
+            - message: >-
+                replay and history need from.archive, without time, point, backup and
+                afterFailover
+              rule: "!(has(self.replay) || has(self.history)) || (has(self.from.archive) && !has(self.from.archive.time) && !has(self.from.archive.point) && !has(self.from.archive.backup) && !(has(self.from.archive.afterFailover) && self.from.archive.afterFailover))"
             - message: "lostMessages needs from.archive.afterFailover: true"
               rule: "!has(self.lostMessages) || (has(self.from.archive) && has(self.from.archive.afterFailover) && self.from.archive.afterFailover)"
             - message: use lostMessages for what a topic has lost in a failover
@@ -10749,6 +11176,10 @@ spec:
                 - message
                 - reason
                 type: object
+              historyPod:
+                description: The pod that serves the history, while it runs.
+                nullable: true
+                type: string
               lostMessages:
                 description: >-
                   What the failover has lost. It is written before anything is appended, and
@@ -10850,6 +11281,37 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              replay:
+                description: What a completed replay has found.
+                nullable: true
+                properties:
+                  fates:
+                    additionalProperties:
+                      format: int64
+                      type: integer
+                    description: The number of replayed messages for each fate.
+                    type: object
+                  holeCount:
+                    default: 0
+                    description: The number of all holes.
+                    format: int64
+                    type: integer
+                  holes:
+                    description: >-
+                      The first holes in the queue's archived entries. Their messages are missing,
+                      which `allowPartial` has accepted.
+                    items:
+                      type: string
+                    type: array
+                  leftOut:
+                    additionalProperties:
+                      format: int64
+                      type: integer
+                    description: >-
+                      The number of messages that match the range and the selector, for each fate
+                      that was not replayed.
+                    type: object
+                type: object
               snapshots:
                 description: The snapshots that are read, and those that were unusable.
                 items:

@@ -10,7 +10,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ArchiveEncryption, ArchiveStore, BackupReference, ClusterReference, LostMessages, LostMessagesStatus, Reason,
+    ArchiveEncryption, ArchiveStore, BackupReference, ClusterReference, History, LostMessages, LostMessagesStatus,
+    Reason, Replay, ReplayStatus,
 };
 
 /// Restores a queue, a topic or a whole virtual host from a backup or an archive into a running cluster.
@@ -24,7 +25,7 @@ use super::{
     shortname = "mqrs",
     category = "messagequeue",
     namespaced,
-    doc = "Restores a queue, a topic or a whole virtual host from a backup or an archive into a running MessageQueueCluster, or the messages that a failover has lost. It runs once, so the object can stay. Its spec is immutable: create another restore instead.",
+    doc = "Restores a queue, a topic or a whole virtual host from a backup or an archive into a running MessageQueueCluster, or the messages that a failover has lost. It also replays past messages, and serves their history. It runs once, so the object can stay. Its spec is immutable: create another restore instead.",
     status = "MessageQueueRestoreStatus",
     derive = "PartialEq",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.cluster.name"),
@@ -35,6 +36,7 @@ use super::{
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Backup", type_ = "string", json_path = ".spec.from.backup.name", priority = 1),
     printcolumn(name = "Point-Time", type_ = "string", json_path = ".status.archive.pointTime", priority = 1),
+    printcolumn(name = "Holes", type_ = "integer", json_path = ".status.replay.holeCount", priority = 1),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason", priority = 1),
     validation = Rule::new("size(self.metadata.name) <= 50")
         .message("metadata.name has more than 50 characters: names of Jobs are made from it; use a shorter one"),
@@ -42,7 +44,8 @@ use super::{
         .message("a restore's spec cannot change: make another MessageQueueRestore")
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("(has(self.queue) ? 1 : 0) + (has(self.topic) ? 1 : 0) + (has(self.vhost) ? 1 : 0) + (has(self.lostMessages) ? 1 : 0) == 1").message("name either a queue or a vhost or a topic or lostMessages, not several"))]
+#[x_kube(validation = Rule::new("(has(self.queue) ? 1 : 0) + (has(self.topic) ? 1 : 0) + (has(self.vhost) ? 1 : 0) + (has(self.lostMessages) ? 1 : 0) + (has(self.replay) ? 1 : 0) + (has(self.history) ? 1 : 0) == 1").message("name either a queue or a vhost or a topic or lostMessages or replay or history, not several"))]
+#[x_kube(validation = Rule::new("!(has(self.replay) || has(self.history)) || (has(self.from.archive) && !has(self.from.archive.time) && !has(self.from.archive.point) && !has(self.from.archive.backup) && !(has(self.from.archive.afterFailover) && self.from.archive.afterFailover))").message("replay and history need from.archive, without time, point, backup and afterFailover"))]
 #[x_kube(validation = Rule::new("!has(self.lostMessages) || (has(self.from.archive) && has(self.from.archive.afterFailover) && self.from.archive.afterFailover)").message("lostMessages needs from.archive.afterFailover: true"))]
 #[x_kube(validation = Rule::new("!has(self.topic) || !has(self.from.archive) || !has(self.from.archive.afterFailover) || !self.from.archive.afterFailover").message("use lostMessages for what a topic has lost in a failover"))]
 pub struct MessageQueueRestoreSpec {
@@ -69,14 +72,25 @@ pub struct MessageQueueRestoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_messages: Option<LostMessages>,
 
+    /// Copy the messages of a time range from `from.archive` into a new queue, which is usable while it fills. The queue
+    /// stays if the restore fails or is deleted, and another restore with the same `replay` continues it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay: Option<Replay>,
+
+    /// Report from `from.archive` what happened to messages, to one client of a forwarded port. `kubectl holdfast
+    /// history` sets this field, and is that client. It changes nothing, and the cluster may be down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<History>,
+
     /// How many offsets each restored stream and topic skips before its next record; 0 leaves no gap. Running readers and
-    /// external checkpoints must then be reset. It has no effect on queues or `lostMessages`. Default: all offsets
-    /// that its name may have used.
+    /// external checkpoints must then be reset. It has no effect on queues, `lostMessages` or `replay`. Default: all
+    /// offsets that its name may have used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000_000_000_000_i64))]
     pub offset_gap: Option<i64>,
 
-    /// Timeout of the restore, in seconds. Partial data is then removed, but appended `lostMessages` stay.
+    /// Timeout of the restore, in seconds. Partial data is then removed, but appended `lostMessages` and the queue of a
+    /// `replay` stay.
     #[serde(default = "deadline_seconds")]
     #[schemars(range(min = 10, max = 86400))]
     pub deadline_seconds: i32,
@@ -144,7 +158,7 @@ pub struct ArchiveToRestore {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_failover: bool,
     /// Accept a point at which restored queues are behind, or one more than 5 s before `time`. With `afterFailover`:
-    /// take what the former primary has archived so far.
+    /// take what the former primary has archived so far. With `replay`: accept holes in the queue's entries.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_partial: bool,
 }
@@ -170,7 +184,7 @@ pub struct QueueToRestore {
 }
 
 /// The virtual host that every cluster has.
-fn root() -> String {
+pub(super) fn root() -> String {
     "/".into()
 }
 
@@ -227,6 +241,12 @@ pub struct MessageQueueRestoreStatus {
     /// What the failover has lost. It is written before anything is appended, and again on completion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_messages: Option<LostMessagesStatus>,
+    /// What a completed replay has found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay: Option<ReplayStatus>,
+    /// The pod that serves the history, while it runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_pod: Option<String>,
     /// The snapshots that are read, and those that were unusable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]

@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    MessageQueueRestore, MessageQueueRestoreSpec, MessageQueueRestoreStatus, RecoverySource, RestorePhase,
-    RestoreSource,
+    MessageQueueRestore, MessageQueueRestoreSpec, MessageQueueRestoreStatus, MessageSelection, RecoverySource, Replay,
+    RestorePhase, RestoreSource,
 };
 
 /// On a Job and its pod: the UID of their restore. A later restore of the same name has another one.
@@ -50,14 +50,32 @@ impl MessageQueueRestoreSpec {
         Duration::from_secs(self.deadline_seconds.max(1) as u64)
     }
 
+    /// The name of the field `replay` or `history`, if one is set, and its messages.
+    pub fn past_messages(&self) -> Option<(&'static str, &MessageSelection)> {
+        let replay = self.replay.as_ref().map(|replay| ("replay", &replay.messages));
+        replay.or(self.history.as_ref().map(|history| ("history", &history.messages)))
+    }
+
+    /// Does the cluster hide the data until it is complete? Only such data is removed after a failure.
+    pub fn hides_partial_data(&self) -> bool {
+        self.lost_messages.is_none() && self.past_messages().is_none()
+    }
+
     /// The target: its virtual host, and its queue or topic unless a whole virtual host is restored.
     pub fn target(&self) -> (&str, Option<&str>) {
         match (self.queue.as_ref().or(self.topic.as_ref()), &self.vhost) {
             (Some(queue), _) => (queue.new_vhost.as_ref().unwrap_or(&queue.vhost), Some(&queue.new_name)),
             (None, Some(vhost)) => (&vhost.new_name, None),
-            // A restore of lost messages creates nothing.
+            // The other modes hide nothing.
             (None, None) => ("", None),
         }
+    }
+}
+
+impl Replay {
+    /// The virtual host of the new queue.
+    pub fn target_vhost(&self) -> &str {
+        self.new_vhost.as_ref().unwrap_or(&self.vhost)
     }
 }
 
@@ -77,6 +95,14 @@ impl RestoreSource {
 /// The target, as part of a message.
 impl fmt::Display for MessageQueueRestoreSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(replay) = &self.replay {
+            let Replay { queue, new_name, .. } = replay;
+            return write!(f, "the replay of '{queue}' into '{new_name}' in vhost '{}'", replay.target_vhost());
+        }
+        if let Some(history) = &self.history {
+            let queue = history.queue.as_ref().map(|queue| format!("'{queue}' in ")).unwrap_or_default();
+            return write!(f, "the history of {queue}vhost '{}'", history.vhost);
+        }
         match self.target() {
             _ if self.lost_messages.is_some() => f.write_str("what the failover has lost"),
             (vhost, Some(topic)) if self.topic.is_some() => write!(f, "topic '{topic}' in vhost '{vhost}'"),

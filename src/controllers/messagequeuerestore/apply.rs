@@ -30,10 +30,14 @@ pub async fn apply(
         | RestoreStep::GiveUp(_)
         | RestoreStep::Await
         | RestoreStep::Listed(_)
+        | RestoreStep::Serving(_)
         | RestoreStep::Complete(_)
         | RestoreStep::CompleteFromArchive(_)
         | RestoreStep::End(_) => Ok(()),
-        RestoreStep::Choose(_) | RestoreStep::ChooseArchive(_) => keep(ctx, restore, true).await,
+        // A replay and a history leave nothing to remove but their Jobs, which Kubernetes deletes with them.
+        RestoreStep::Choose(_) | RestoreStep::ChooseArchive(_) => {
+            keep(ctx, restore, restore.spec.past_messages().is_none()).await
+        }
         RestoreStep::ReadArchive { name, create, .. } => {
             let reading = restore.status.as_ref().and_then(|status| status.archive.as_ref());
             let Some((cluster, reading)) = cluster.zip(reading).filter(|_| *create) else { return Ok(()) };

@@ -5,7 +5,10 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, ResourceExt};
 
-use super::plan::{loader_name, read_together};
+use super::{
+    history_and_replay_args,
+    plan::{loader_name, read_together},
+};
 use crate::{
     api::v1alpha1::{
         ArchiveReading, BROKER_CONTAINER, MessageQueueRestore, Names, RESTORE_UID_LABEL, SnapshotReading, object_labels,
@@ -35,6 +38,7 @@ pub fn loader(
 ) -> Option<Object> {
     let snapshot = source.snapshots.iter().find(|snapshot| snapshot.name == reading.name)?;
     let mut args = restore_args(restore);
+    args.push(format!("--result={RESULT_PATH}"));
     args.extend(backup_args(source));
     args.extend(admin_args(&cluster.names, &cluster.members));
     let copies = read_together(readings);
@@ -57,19 +61,27 @@ pub fn archive_reader(
     let from = &restore.spec.from;
     let asked = from.archive.clone().unwrap_or_default();
     let source = MountedArchive::new(&reading.store, reading.encryption.as_ref(), Access::Read);
-    let mut args = restore_args(restore);
+    let mut args = match (&restore.spec.replay, &restore.spec.history) {
+        (Some(replay), _) => history_and_replay_args::replay(replay, &reading.store.url),
+        (None, Some(history)) => history_and_replay_args::history(history),
+        (None, None) => restore_args(restore),
+    };
+    args.push(format!("--result={RESULT_PATH}"));
     args.extend(archive::args(&source));
     args.extend(asked.time.map(|time| format!("--time={time}")));
     args.extend(asked.point.map(|point| format!("--point={point}")));
     args.extend(reading.backup.as_ref().map(|backup| format!("--backup={backup}")));
     let is_copy = restore.spec.lost_messages.is_none();
     args.extend((asked.after_failover && is_copy).then(|| "--after-failover".to_owned()));
-    // A MessageQueueBackup has queues behind only if its own `allowPartial` accepted that.
-    args.extend((asked.allow_partial || from.backup.is_some()).then(|| "--allow-partial".to_owned()));
-    args.extend(admin_args(&cluster.names, &cluster.members));
+    let serves_once = restore.spec.history.is_some();
+    if !serves_once {
+        // A MessageQueueBackup has queues behind only if its own `allowPartial` accepted that.
+        args.extend((asked.allow_partial || from.backup.is_some()).then(|| "--allow-partial".to_owned()));
+        args.extend(admin_args(&cluster.names, &cluster.members));
+    }
     let defaults = broker_job(restore, cluster, name.to_owned(), restore.controller_owner_ref(&()), args);
     let scratch = Scratch { size: from.scratch_size.as_deref(), storage_class: from.storage_class_name.as_deref() };
-    archive::job(cluster, BrokerJob { expires: false, ..defaults }, &source, scratch)
+    archive::job(cluster, BrokerJob { expires: false, serves_once, ..defaults }, &source, scratch)
 }
 
 /// The command, with the arguments that are the same for snapshots and archives.
@@ -87,7 +99,6 @@ fn restore_args(restore: &MessageQueueRestore) -> Vec<String> {
         args.extend(restore.spec.offset_gap.map(|size| format!("--offset-gap={size}")));
         args.push(format!("--id={}", restore.id()));
     }
-    args.push(format!("--result={RESULT_PATH}"));
     args
 }
 
@@ -156,5 +167,5 @@ fn broker_job<'a>(
 ) -> BrokerJob<'a> {
     let mut labels = object_labels(&cluster.names.cluster, COMPONENT);
     labels.insert(RESTORE_UID_LABEL.into(), restore.id());
-    BrokerJob { name, owner, labels, reads: None, first: None, args, expires: true }
+    BrokerJob { name, owner, labels, reads: None, first: None, args, expires: true, serves_once: false }
 }

@@ -2,7 +2,7 @@
 //! cluster.
 //!
 //! Jobs read the backup's snapshots, or one Job reads an archive. The brokers hide the data until it is complete. After
-//! a failure, partial data is removed.
+//! a failure, partial data is removed. Lost and replayed messages are visible at once, and stay. A history only reads.
 
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ use crate::{
 
 mod apply;
 pub mod build;
+mod history_and_replay_args;
 pub mod observe;
 pub mod plan;
 mod skip_if_recreated;

@@ -71,7 +71,9 @@ pub enum RestoreStep {
     },
     /// Record what a failover has lost, before it is appended.
     Listed(LostMessagesStatus),
-    CompleteFromArchive(ArchiveResult),
+    /// This pod waits for the client of a history, or responds to it.
+    Serving(String),
+    CompleteFromArchive(Box<ArchiveResult>),
     /// The restore failed. This is recorded before anything is removed.
     GiveUp(Blocker),
     /// Delete these Jobs, so that nothing more is sent.
@@ -163,6 +165,10 @@ fn running<'a>(restore: &MessageQueueRestore, observed: &'a ObservedRestore) -> 
         );
     };
     let built = cluster.built.as_ref().map_err(Clone::clone)?;
+    // A history needs only the cluster's image and the way to its archive.
+    if restore.spec.history.is_some() {
+        return Ok(built);
+    }
     if built.hibernate {
         return blocked(Reason::Hibernated, format!("cluster {name} is hibernated: set its spec.hibernate to false"));
     }
@@ -254,8 +260,12 @@ fn ended(restore: &MessageQueueRestore, observed: &ObservedRestore) -> Option<Bl
             "lostMessages.includeTransactions needs a release after 0.4.0; then make another restore"
         }
         true if restore.spec.lost_messages.is_some() => "lostMessages needs 0.3.0; then make another restore",
+        true if restore.spec.replay.is_some() => "replay needs a release after 0.6.0; then make another restore",
+        true if restore.spec.history.is_some() => "history needs a release after 0.6.0; then make another restore",
         true => "then make another restore",
-        false if restore.spec.lost_messages.is_some() => "correct that and make another restore",
+        false if restore.spec.lost_messages.is_some() || restore.spec.history.is_some() => {
+            "correct that and make another restore"
+        }
         // The store may refuse, too.
         false if restore.status_or_default().archive.is_some() => {
             "correct that and make another restore, with another newName where the name is taken"

@@ -2,6 +2,8 @@
 //!
 //! This is step 6 of a reconcile.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use kube::{Resource, runtime::events::EventType};
 
@@ -9,7 +11,7 @@ use super::plan::{RestorePlan, RestoreStep};
 use crate::{
     api::v1alpha1::{
         ArchiveReading, ConditionType, LeftOut, LostMessages, LostMessagesStatus, MessageQueueRestore,
-        MessageQueueRestoreStatus, ReadingState, Reason, RestoreFailure, RestorePhase, SnapshotReading,
+        MessageQueueRestoreStatus, ReadingState, Reason, ReplayStatus, RestoreFailure, RestorePhase, SnapshotReading,
     },
     formats::pluralize::counted,
     reconciler::{
@@ -118,7 +120,9 @@ pub fn next(
 }
 
 fn advance(status: &mut MessageQueueRestoreStatus, step: &RestoreStep, now: Timestamp) {
+    status.history_pod = None;
     match step {
+        RestoreStep::Serving(pod) => status.history_pod = Some(pod.clone()),
         RestoreStep::Choose(readings) => {
             status.phase = RestorePhase::Restoring;
             status.started_at.get_or_insert_with(|| now.to_string());
@@ -141,6 +145,7 @@ fn advance(status: &mut MessageQueueRestoreStatus, step: &RestoreStep, now: Time
         RestoreStep::Listed(list) => status.lost_messages = Some(list.clone()),
         RestoreStep::CompleteFromArchive(result) => {
             status.lost_messages.clone_from(&result.lost_messages);
+            status.replay.clone_from(&result.replay);
             status.phase = RestorePhase::Completed;
             status.ended_at = Some(now.to_string());
             (status.queues, status.messages) = (result.queues, result.messages);
@@ -187,7 +192,15 @@ fn verdict(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus, st
             failure.reason,
             format!("{}; appended messages stay, and another restore adds only the rest", failure.message),
         ),
-        (RestorePhase::CleaningUp, Some(failure), _) if restore.spec.lost_messages.is_none() => {
+        (_, Some(RestoreFailure { reason: reason @ Reason::DeadlineExceeded, message, .. }), _)
+            if restore.spec.replay.is_some() && status.started_at.is_some() =>
+        {
+            no(
+                *reason,
+                format!("{message}; the new queue stays, and a restore with the same replay adds only the rest"),
+            )
+        }
+        (RestorePhase::CleaningUp, Some(failure), _) if restore.spec.hides_partial_data() => {
             no(failure.reason, format!("{}; the partial data is being removed", failure.message))
         }
         (_, Some(failure), _) => no(failure.reason, failure.message.clone()),
@@ -203,6 +216,9 @@ fn verdict(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus, st
 }
 
 fn in_progress(restore: &MessageQueueRestore) -> String {
+    if restore.spec.past_messages().is_some() {
+        return format!("{} is in progress", restore.spec);
+    }
     format!("{} is being {}", restore.spec, if restore.is_listing() { "listed" } else { "restored" })
 }
 
@@ -229,9 +245,30 @@ fn losses(asked: &LostMessages, list: &LostMessagesStatus, point: &str) -> Strin
     format!("found {}{outcome}{more}{point}{left_out}", counted(list.lost, "lost message"))
 }
 
+/// The fates and the holes of a replay, as the end of a message.
+fn replayed(replay: &ReplayStatus) -> String {
+    let list = |fates: &BTreeMap<String, i64>| {
+        let counts = fates.iter().filter(|(_, count)| **count > 0).map(|(fate, count)| format!("{count} {fate}"));
+        Some(Vec::from_iter(counts).join(", ")).filter(|list| !list.is_empty())
+    };
+    let mut text = list(&replay.fates).map(|list| format!(" ({list})")).unwrap_or_default();
+    text.extend(list(&replay.left_out).map(|list| format!("; left out: {list}")));
+    if replay.hole_count > 0 {
+        let (holes, named) = (counted(replay.hole_count, "hole"), replay.holes.join("; "));
+        text.push_str(&format!("; messages may be missing, since the archive has {holes}: {named}"));
+        let more = replay.hole_count - replay.holes.len() as i64;
+        text.extend((more > 0).then(|| format!("; and {more} more")));
+    }
+    text
+}
+
 pub fn done(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus) -> String {
     let messages =
         status.messages.map(|messages| format!(", with {}", counted(messages, "message"))).unwrap_or_default();
+    if restore.spec.past_messages().is_some() {
+        let found = status.replay.as_ref().map(replayed).unwrap_or_default();
+        return format!("{} is complete{messages}{found}", restore.spec);
+    }
     let point = status.archive.as_ref().and_then(point).unwrap_or_default();
     let streams = status.streams_left_out.as_ref().map(|names| format!("; these streams are left out: {names}"));
     if let Some((asked, list)) = restore.spec.lost_messages.as_ref().zip(status.lost_messages.as_ref()) {

@@ -25,6 +25,10 @@ pub struct LoaderFacts {
     pub has_sidecar: bool,
     /// Has the Job's program ever run? Then the Job has its volume.
     pub began: bool,
+    /// The pod in which the Job's program runs now.
+    pub running_pod: Option<String>,
+    /// The exit code of a run that has failed.
+    pub exit_code: Option<i32>,
     /// Why the Job's pod does not run.
     pub problem: Option<String>,
     /// The kubelet's message if it has evicted a pod of the Job, for example from a full disk.
@@ -129,6 +133,8 @@ pub async fn loaders(
             failed: has("Failed") && !succeeded,
             has_sidecar: own().any(has_sidecar),
             began: own().flat_map(containers).any(has_run),
+            running_pod: own().find(|pod| is_running(pod)).map(ResourceExt::name_any),
+            exit_code: own().find_map(|pod| ended_with(pod, |code| code != 0)).map(|ended| ended.exit_code),
             problem: rejections.get(&name).cloned().or(problem).filter(|_| !succeeded),
             evicted: own().find_map(eviction),
             no_volume,
@@ -180,6 +186,11 @@ async fn last_event(ctx: &Context, namespace: &str, uid: &str, reason: &str) -> 
 fn has_run(container: &ContainerStatus) -> bool {
     let states = [&container.state, &container.last_state];
     states.into_iter().flatten().any(|state| state.running.is_some() || state.terminated.is_some())
+}
+
+fn is_running(pod: &Pod) -> bool {
+    let program = containers(pod).find(|container| container.name == CONTAINER);
+    program.and_then(|program| program.state.as_ref()).is_some_and(|state| state.running.is_some())
 }
 
 fn success(pod: &Pod) -> Option<&ContainerStateTerminated> {

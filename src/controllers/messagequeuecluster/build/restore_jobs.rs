@@ -41,6 +41,7 @@ fn object(cluster: &ValidatedCluster, source: &Source, loader: &Loader, bootstra
             first: cluster.proves_backup.then(verify),
             args,
             expires: !cluster.proves_backup,
+            serves_once: false,
         },
     )
 }

@@ -82,6 +82,7 @@ fn job(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, ending: &EarlierAr
         first: None,
         args,
         expires: true,
+        serves_once: false,
     };
     let source = MountedArchive::new(&standby.store, standby.encryption.as_ref(), Access::Read);
     // The pod gets the members' identity if the archive that it is built with needs it.

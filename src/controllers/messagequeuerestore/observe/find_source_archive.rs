@@ -5,7 +5,9 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 
 use crate::{
-    api::v1alpha1::{ArchiveReading, ArchiveToRestore, MessageQueueCluster, MessageQueueRestore, Reason},
+    api::v1alpha1::{
+        ArchiveReading, ArchiveToRestore, MessageQueueCluster, MessageQueueRestore, MessageQueueRestoreSpec, Reason,
+    },
     pods::archive_mounts::{Access, MountedArchive, is_same},
     reconciler::{Context, Error, ErrorContext, blocked_reason::Blocker},
     resources::volume_snapshot_checks::archived,
@@ -20,7 +22,7 @@ pub async fn find(
 ) -> Result<Option<Result<ArchiveReading, Blocker>>, Error> {
     let namespace = restore.namespace().unwrap_or_default();
     let reading = match (&restore.spec.from.archive, &restore.spec.from.backup) {
-        (Some(asked), _) => with_defaults(asked, cluster),
+        (Some(asked), _) => check_times(&restore.spec, asked).and_then(|()| with_defaults(asked, cluster)),
         (None, Some(backup)) => match archived(ctx, &namespace, &backup.name).await? {
             Some(it) => Ok(ArchiveReading {
                 store: it.store,
@@ -38,12 +40,22 @@ pub async fn find(
     }))
 }
 
+fn check_times(spec: &MessageQueueRestoreSpec, asked: &ArchiveToRestore) -> Result<(), Blocker> {
+    let range = spec
+        .past_messages()
+        .into_iter()
+        .flat_map(|(mode, it)| [(mode, "since", &it.since), (mode, "until", &it.until)]);
+    for (section, field, time) in range.chain([("from.archive", "time", &asked.time)]) {
+        if let Some((time, Err(error))) = time.as_ref().map(|time| (time, time.parse::<Timestamp>())) {
+            let message = format!("{section}.{field}: '{time}' is not a time such as 2026-12-24T09:41:07Z: {error}");
+            return Err(Blocker { reason: Reason::NotRestorable, message });
+        }
+    }
+    Ok(())
+}
+
 /// Takes from the cluster's spec what the restore leaves out. Pure.
 fn with_defaults(asked: &ArchiveToRestore, cluster: Option<&MessageQueueCluster>) -> Result<ArchiveReading, Blocker> {
-    if let Some((time, Err(error))) = asked.time.as_ref().map(|time| (time, time.parse::<Timestamp>())) {
-        let message = format!("from.archive.time: '{time}' is not a time such as 2026-12-24T09:41:07Z: {error}");
-        return Err(Blocker { reason: Reason::NotRestorable, message });
-    }
     let own = cluster.and_then(MessageQueueCluster::own_archive);
     let own = own.as_ref().map(|it| (&it.store, &it.encryption));
     let followed = cluster.and_then(|cluster| cluster.spec.standby.as_ref()).map(|it| (&it.store, &it.encryption));

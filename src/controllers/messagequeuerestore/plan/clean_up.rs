@@ -33,8 +33,8 @@ pub(super) fn step(
     if !loaders.is_empty() {
         return RestoreStep::Stop(loaders);
     }
-    // Consumers may have appended messages already, so nothing is removed.
-    if restore.spec.lost_messages.is_some() {
+    // Consumers may have seen the messages already, so nothing is removed.
+    if !restore.spec.hides_partial_data() {
         return RestoreStep::End(None);
     }
     // The partial data is gone with the cluster, unless its volumes are kept for the next cluster of that name.

@@ -2,12 +2,13 @@
 //! or cannot succeed.
 //!
 //! Restoring the messages lost in a failover takes two Jobs: the first lists the messages, and the second appends them.
+//! The Job of a history is never retried, since its client would be gone.
 
 use serde::Deserialize;
 
 use super::{super::observe::ObservedRestore, RestoreStep, ended, job_name, too_late};
 use crate::{
-    api::v1alpha1::{ArchiveReading, LostMessagesStatus, MessageQueueRestore, Reason},
+    api::v1alpha1::{ArchiveReading, LostMessagesStatus, MessageQueueRestore, Reason, ReplayStatus},
     backup_recovery::archive_error_hints::Misconfiguration,
     formats::pluralize::counted,
     reconciler::blocked_reason::Blocker,
@@ -22,6 +23,7 @@ pub struct ArchiveResult {
     pub messages: Option<i64>,
     pub streams_left_out: Option<String>,
     pub lost_messages: Option<LostMessagesStatus>,
+    pub replay: Option<ReplayStatus>,
     point: Option<i64>,
     point_time: Option<String>,
     short_seconds: Option<i64>,
@@ -59,6 +61,14 @@ pub(super) fn step(
     if let Some(why) = job.and_then(|job| mistaken(restore, job)).or_else(|| ended(restore, observed)).or(unusable) {
         return RestoreStep::GiveUp(why);
     }
+    if let Some(job) = job.filter(|_| restore.spec.history.is_some()) {
+        if job.failed || job.exit_code.is_some() {
+            return RestoreStep::GiveUp(undelivered(&name, job));
+        }
+        if let Some(pod) = job.running_pod.as_ref().filter(|_| !late) {
+            return RestoreStep::Serving(pod.clone());
+        }
+    }
     let state = match job.and_then(job_problem) {
         Some(problem) => Blocker { reason: Reason::RestoreBlocked, message: format!("Job {name}: {problem}") },
         None => Blocker { reason: Reason::Restoring, message: progress(restore, reading, &name) },
@@ -75,7 +85,7 @@ pub(super) fn step(
 }
 
 fn succeeded(restore: &MessageQueueRestore, job: String, result: ArchiveResult, late: bool) -> RestoreStep {
-    let Some(asked) = &restore.spec.lost_messages else { return RestoreStep::CompleteFromArchive(result) };
+    let Some(asked) = &restore.spec.lost_messages else { return RestoreStep::CompleteFromArchive(Box::new(result)) };
     match &result.lost_messages {
         None if late => RestoreStep::GiveUp(Blocker {
             reason: Reason::DeadlineExceeded,
@@ -84,7 +94,7 @@ fn succeeded(restore: &MessageQueueRestore, job: String, result: ArchiveResult, 
         // Its pod is gone. Another run adds nothing, and reports the same.
         None => RestoreStep::Stop(vec![job]),
         Some(list) if restore.is_listing() && !asked.list_only && list.pending > 0 => RestoreStep::Listed(list.clone()),
-        Some(_) => RestoreStep::CompleteFromArchive(result),
+        Some(_) => RestoreStep::CompleteFromArchive(Box::new(result)),
     }
 }
 
@@ -95,9 +105,20 @@ fn progress(restore: &MessageQueueRestore, reading: &ArchiveReading, job: &str) 
             "appending {} from {url}; the log of Job {job} names any queue that is at its length limit",
             counted(list.pending, "lost message")
         ),
+        None if what.replay.is_some() => {
+            format!("{what} is reading {url}; the log of Job {job} has its progress")
+        }
+        None if what.history.is_some() => format!("Job {job} is starting, to read {what} from {url}"),
         None if restore.is_listing() => format!("{what} is being listed from {url}"),
         None => format!("{what} is being restored from {url}"),
     }
+}
+
+fn undelivered(name: &str, job: &LoaderFacts) -> Blocker {
+    let code = job.exit_code.map(|code| format!(" with exit code {code}")).unwrap_or_default();
+    let problem = job_problem(job).map(|problem| format!(": {problem}")).unwrap_or_default();
+    let message = format!("Job {name} has ended{code}{problem}; it is not retried, so ask for the history again");
+    Blocker { reason: Reason::RestoreFailed, message }
 }
 
 /// Ends the restore at the Job's first failure if the store or the keys are wrong.
