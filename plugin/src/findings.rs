@@ -71,6 +71,14 @@ pub fn headline(finding: &Value) -> String {
     format!("{severity}: {type_} '{name}'{} {summary}", vhost.map(|it| format!(" in vhost '{it}'")).unwrap_or_default())
 }
 
+/// A replay gets a Job of its own, so that it takes nothing from a member.
+fn command(next_step: &str, Names { namespace, cluster, .. }: &Names) -> String {
+    match next_step.strip_prefix("holdfast-broker restore replay ") {
+        Some(options) => format!("kubectl holdfast replay -n {namespace} {cluster} {options}"),
+        None => format!("kubectl exec -n {namespace} svc/{cluster} -- {next_step}"),
+    }
+}
+
 fn paragraph(finding: &Value, names: &Names, now: Timestamp) -> String {
     let age = span((now.as_second() - finding["since_ms"].as_i64().unwrap_or_default() / 1000).max(0));
     let muted = if finding["muted"] == true { ", muted" } else { "" };
@@ -78,7 +86,7 @@ fn paragraph(finding: &Value, names: &Names, now: Timestamp) -> String {
         format!("{} ({}, for {age}{muted})", headline(finding), text(&finding["kind"])),
         text(&finding["client"]["description"]),
         text(&finding["advice"]),
-        format!("kubectl exec -n {} svc/{} -- {}", names.namespace, names.cluster, text(&finding["next_step"])),
+        command(&text(&finding["next_step"]), names),
     ];
     lines.into_iter().filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n  ")
 }
@@ -105,5 +113,8 @@ mod tests {
             paragraph(&finding, &Names { cluster: "orders".into(), namespace: "shop".into() }, now),
             expected.join("\n")
         );
+        let names = Names { cluster: "orders".into(), namespace: "shop".into() };
+        let replay = command("holdfast-broker restore replay --queue=q --since=1h", &names);
+        assert_eq!(replay, "kubectl holdfast replay -n shop orders --queue=q --since=1h");
     }
 }

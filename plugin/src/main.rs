@@ -32,7 +32,8 @@ use clap::{Parser, Subcommand};
 
 use crate::{
     change::{
-        backup, demote, hand_over, promote, recover, restart_replace, restore, start_maintenance_now, switchover,
+        backup, demote, hand_over, history, promote, recover, replay, restart_replace, restore, start_maintenance_now,
+        switchover,
     },
     kube_client::Connection,
     kubectl_flags::KubectlFlags,
@@ -56,7 +57,6 @@ const EXIT_CODES: &str = "Exit codes: 0 success, 1 error, 2 wrong arguments, 3 f
                           finished, 130 interrupted";
 
 #[derive(Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "there is one value")]
 enum Command {
     /// Show members, queues at risk, archive and backups, and what the operator waits for
     Status(status::Arguments),
@@ -92,6 +92,10 @@ enum Command {
     Export(export_backup_manifests::Arguments),
     /// Restore a queue, a virtual host or a whole cluster, under a new name
     Restore(restore::Arguments),
+    /// Show from the archive what happened to the messages of a queue or a virtual host
+    History(history::Arguments),
+    /// Copy the messages of a time range from the archive into a new queue
+    Replay(replay::Arguments),
     /// Make a standby the primary, or check what that would mean for clients
     Promote(promote::Arguments),
     /// Close a primary's client connections and archive its last point, for `promote --switchover`
@@ -129,28 +133,28 @@ fn main() -> ExitCode {
         runtime.shutdown_background();
         ended
     });
-    let exit = ended.unwrap_or_else(|error| {
+    ExitCode::from(ended.unwrap_or_else(|error| {
         note(&format!("error: {error:#}"));
-        Exit::Error
-    });
-    ExitCode::from(exit as u8)
+        Exit::Error as u8
+    }))
 }
 
-async fn start() -> Result<Exit> {
+/// Returns the exit code.
+async fn start() -> Result<u8> {
     let mut words = std::env::args_os();
     match words.next().is_some_and(|own| Path::new(&own).file_stem() == Some(completion::PROGRAM.as_ref())) {
-        true => completion::complete(words.map(|word| word.to_string_lossy().into_owned()).collect()).await,
+        true => Ok(completion::complete(words.map(|word| word.to_string_lossy().into_owned()).collect()).await? as u8),
         false => run(Program::parse()).await,
     }
 }
 
-async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
+async fn run(Program { command, output, kubectl }: Program) -> Result<u8> {
     // It needs no kubeconfig.
     if let Command::Completion { shell } = command {
-        return completion::print_script(shell);
+        return Ok(completion::print_script(shell)? as u8);
     }
     let connection = &Connection::open(&kubectl).await?;
-    match command {
+    let exit = match command {
         Command::Status(arguments) => interruptible(status::run(connection, output, arguments)).await,
         Command::Findings(arguments) => interruptible(findings::run(connection, output, arguments)).await,
         Command::Console(arguments) => interruptible(console::run(connection, output, arguments)).await,
@@ -178,6 +182,8 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
         Command::Backup(arguments) => interruptible(backup::run(connection, output, arguments)).await,
         Command::Export(arguments) => interruptible(export_backup_manifests::run(connection, output, arguments)).await,
         Command::Restore(arguments) => interruptible(restore::run(connection, output, arguments)).await,
+        Command::History(arguments) => return history::run(connection, output, arguments).await,
+        Command::Replay(arguments) => interruptible(replay::run(connection, output, arguments)).await,
         Command::Promote(arguments) => interruptible(promote::run(connection, output, arguments)).await,
         Command::HandOver(arguments) => interruptible(hand_over::run(connection, output, arguments)).await,
         Command::Switchover(arguments) => interruptible(switchover::run(connection, output, arguments)).await,
@@ -187,7 +193,8 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
         Command::Support(arguments) => interruptible(support::run(connection, output, arguments)).await,
         Command::PrepareRollback => interruptible(prepare_rollback::run(connection, output)).await,
         Command::Completion { shell } => completion::print_script(shell),
-    }
+    };
+    Ok(exit? as u8)
 }
 
 /// Drops the work at a signal, which also ends its child processes. Work that waits for the signal itself comes first.

@@ -45,6 +45,11 @@ pub fn timestamped_name(start: &str, now: Timestamp) -> String {
     format!("{start}-{}", now.strftime("%Y%m%d-%H%M%S"))
 }
 
+/// With milliseconds, for objects of which a script may create several in one second.
+pub fn precisely_timestamped_name(start: &str, now: Timestamp) -> String {
+    format!("{}-{:03}", timestamped_name(start, now), now.subsec_millisecond())
+}
+
 /// Removes the fields that are null, or have their value in `defaults`. A manifest needs neither.
 pub fn pruned(value: Value, defaults: &Value) -> Value {
     let Value::Object(fields) = value else { return value };

@@ -7,14 +7,18 @@
 //! `wait` do the rest, and `gitops_warning` finds out whether Argo CD or Flux would undo the change.
 
 mod apply_or_print_manifest;
+mod archive_query;
 pub mod backup;
 mod bucket_options;
 pub mod demote;
 mod find_switchover_peer;
 mod gitops_warning;
 pub mod hand_over;
+pub mod history;
+mod history_stream;
 pub mod promote;
 pub mod recover;
+pub mod replay;
 pub mod restart_replace;
 pub mod restore;
 mod restored_cluster_spec;

@@ -1,7 +1,7 @@
 //! `kubectl holdfast restore`: restores a backup by creating a `MessageQueueRestore`, or a new cluster with
 //! `bootstrap.recovery`.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{ArgGroup, Args};
 use holdfast::api::v1alpha1::{
     BackupPhase, ConditionType, MessageQueueBackup, MessageQueueCluster, MessageQueueClusterSpec, MessageQueueRestore,
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{
     ChangeOptions,
-    apply_or_print_manifest::{Manifest, Writer, pruned, timestamped_name},
+    apply_or_print_manifest::{Manifest, Writer, precisely_timestamped_name, pruned},
     bucket_options::BucketOptions,
     condition_text, deadline_seconds,
     promote::{cluster_stage, is_standby},
@@ -232,8 +232,7 @@ pub(super) fn in_place(arguments: &Arguments, cluster: &MessageQueueCluster, now
         (_, None) => spec["vhost"] = json!({ "name": vhost, "newName": new_name }),
         _ => spec["queue"] = json!({ "vhost": vhost, "name": queue, "newVhost": new_vhost, "newName": new_name }),
     }
-    // A script may restore several queues in one second.
-    let own_name = format!("{}-{:03}", timestamped_name("restore", now), now.subsec_millisecond());
+    let own_name = precisely_timestamped_name("restore", now);
     let own_name = arguments.name.as_ref().unwrap_or(&own_name);
     Ok(Manifest::of::<MessageQueueRestore>(&cluster.namespace_or_default(), own_name, pruned(spec, &Value::Null)))
 }
@@ -293,6 +292,14 @@ pub(super) fn sized(arguments: &Arguments, mut spec: Value) -> Value {
         spec["storage"]["size"] = json!(size);
     }
     spec
+}
+
+/// The CRD of 0.6.0 drops `replay` and `history`, and then complains that the restore names nothing.
+pub(super) fn explain_outdated_crd(error: anyhow::Error) -> anyhow::Error {
+    match format!("{error:#}").contains("or lostMessages, not several") {
+        true => anyhow!("the installed CRDs are too old for this command: upgrade the operator and its CRDs"),
+        false => error,
+    }
 }
 
 fn loss_line(QueueLoss { kind, vhost, name, lost, missing, .. }: &QueueLoss) -> String {

@@ -29,7 +29,8 @@ macro_rules! arguments {
     }};
 }
 
-// It uses the macro above.
+// They use the macro above.
+mod history_and_replay;
 mod requests;
 
 fn now() -> Timestamp {

@@ -79,15 +79,7 @@ impl Writer<'_> {
     }
 
     pub async fn follow<K: Kind>(self, mut object: K, stage: impl Fn(&K) -> Stage) -> Outcome<K> {
-        let mut display = Display::new();
-        let late = format!("still running after {:?}", self.options.timeout);
-        let (exit, message) = tokio::select! {
-            biased;
-            end = watch(self.connection, &mut object, stage, &mut display) => end,
-            () = interrupted() => (Exit::Interrupted, "interrupted".into()),
-            () = sleep(self.options.timeout) => (Exit::Unfinished, late),
-            () = operator_stays_away(self.connection) => (Exit::Unfinished, ABSENT.into()),
-        };
+        let (exit, message) = wait_for_end(self.connection, &mut object, stage, self.options.timeout).await;
         let message = match exit {
             Exit::Unfinished | Exit::Interrupted => {
                 let look = format!("kubectl describe -n {} {}", self.connection.namespace, reference(&object));
@@ -102,6 +94,23 @@ impl Writer<'_> {
         object.meta_mut().managed_fields = None;
         self.output.print(&json!({ "exitCode": exit as u8, "message": message, "object": object }), &message)?;
         Ok(exit)
+    }
+}
+
+/// Shows the object's progress until its stage ends, or there is no point in waiting.
+pub async fn wait_for_end<K: Kind>(
+    connection: &Connection,
+    object: &mut K,
+    stage: impl Fn(&K) -> Stage,
+    timeout: Duration,
+) -> (Exit, String) {
+    let mut display = Display::new();
+    tokio::select! {
+        biased;
+        end = watch(connection, object, stage, &mut display) => end,
+        () = interrupted() => (Exit::Interrupted, "interrupted".into()),
+        () = sleep(timeout) => (Exit::Unfinished, format!("still running after {timeout:?}")),
+        () = operator_stays_away(connection) => (Exit::Unfinished, ABSENT.into()),
     }
 }
 

@@ -30,14 +30,23 @@ const HARMLESS_ANNOTATIONS: [&str; 4] =
 /// A field or a parameter with one of these in its name holds a secret.
 const SECRET_WORDS: [&str; 7] = ["password", "passwd", "secret", "token", "apikey", "authorization", "signature"];
 
+/// The fields of a replay or a history, and the options of its Job, in which users quote parts of messages.
+const MESSAGE_FILTERS: [(&str, &str); 2] = [("selector", "--selector="), ("bodyContains", "--body-contains=")];
+
 /// Redacts an object of Kubernetes, or an answer of a broker.
 pub fn value(found: &mut Value) {
     match found {
+        Value::String(string) if quotes_messages(string) => hide(found),
         Value::String(string) => *string = text(string),
         Value::Array(items) => items.iter_mut().for_each(value),
         Value::Object(fields) => object(fields),
         _ => {}
     }
+}
+
+/// An argument with a filter, or the annotation that has a restore's spec with one.
+fn quotes_messages(text: &str) -> bool {
+    MESSAGE_FILTERS.iter().any(|(field, option)| text.starts_with(option) || text.contains(&format!("\"{field}\":\"")))
 }
 
 /// Whether the `command` of a container starts a program of Holdfast. No argument of these takes a secret.
@@ -48,6 +57,7 @@ pub fn is_holdfast(command: &Value) -> bool {
 fn object(fields: &mut Map<String, Value>) {
     fields.remove("managedFields");
     let runs_holdfast = fields.get("command").is_some_and(is_holdfast);
+    let is_query = fields.contains_key("newName") || fields.contains_key("tokenSha256");
     for (key, field) in fields {
         match key.as_str() {
             "annotations" => annotations(field),
@@ -57,6 +67,7 @@ fn object(fields: &mut Map<String, Value>) {
             "lastGoodSpec" => hide(field),
             // Of volumes and storage classes.
             "options" | "volumeAttributes" | "parameters" | "mountOptions" => hide(field),
+            key if is_query && MESSAGE_FILTERS.iter().any(|(filter, _)| key == *filter) => hide(field),
             key if names_a_secret(key) && field.is_string() => hide(field),
             _ => value(field),
         }
@@ -181,6 +192,10 @@ mod tests {
             json!({ "volumes": [{ "csi": { "volumeAttributes": { "key": "hush" } } }] }),
             json!({ "kind": "StorageClass", "parameters": { "restuserkey": "hush" }, "mountOptions": ["pass=hush"] }),
             json!({ "spec": { "arguments": { "x-api-key": "hush", "password_hash": "hush" } } }),
+            json!({ "replay": { "newName": "r", "selector": "a = 'hush'", "bodyContains": "hush" } }),
+            json!({ "history": { "tokenSha256": "5ea1", "selector": "a = 'hush'" } }),
+            json!({ "command": ["holdfast-broker"], "args": ["--selector=a = 'hush'", "--body-contains=hush"] }),
+            json!({ "annotations": { "holdfast.dev/outcome": r#"{"replay":{"selector":"a = 'hush'"}}"# } }),
             json!({ "status": { "conditions": [{ "message": "refused amqp://app:hush@mq" }] } }),
         ];
         for mut object in table {
