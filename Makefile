@@ -259,7 +259,7 @@ E2E_IMAGES = --broker-image "$$(cat $(IMAGES)/broker.name)" --operator-image "$$
 E2E_CASES = $(patsubst main,ready management leader-kill roll backup,$(CASE))
 RUN_CASES = $(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) cases --strikes $(STRIKES) $(E2E_CASES)
 # Each is a case and a part of .ci/install.
-E2E_NEEDS := $(addsuffix /minio,archive archive-outage standby failback) flux/gitops argo-cd/gitops alerts/prometheus \
+E2E_NEEDS := $(addsuffix /minio,archive archive-outage history standby failback) flux/gitops argo-cd/gitops alerts/prometheus \
   service-accounts/go-example new-team/kcat new-team/mosquitto-clients exposure/gateway-crds \
   cert-manager/neighbours prometheus-operator/neighbours prometheus-operator/prometheus
 

@@ -5,14 +5,18 @@ import functools
 import json
 import random
 import shutil
+import socket
 import tempfile
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from clients import Channel, Publisher, declare_all, message, ticking
+from pika import spec
+
+from clients import Channel, Publisher, consume, declare_all, message, ticking
 from figures import ratios, report
 from meters import bytes_from_disk, metric
 from sites import INTERVAL_S, Cluster, Site, until
@@ -212,6 +216,38 @@ def size(here: Site, given: Given) -> None:
     report(f"memory that a backup of {more} adds to a member", [large.backup_added_mib], "MiB", 128)
 
 
+def drain(cluster: Cluster, queue: str) -> None:
+    with Channel(cluster.amqp[0]) as consumer, ThreadPoolExecutor() as threads:
+        threads.submit(consume, consumer, queue)
+        until("the queue is empty", lambda: count(cluster, queue) == 0)
+        consumer.socket.shutdown(socket.SHUT_RDWR)
+
+
+def replay(here: Site, given: Given) -> None:
+    """the replay of consumed messages against a restore that reads the same entries, and both with ten times as many"""
+    cluster, rounds = here.primary(), []
+    for name, size_mb in ("less", given.replay_mb), ("more", given.replay_mb * LARGER):
+        stock, began = Publisher(name, given.body), datetime.now(UTC).isoformat()
+        stock.fill(cluster.amqp[0], size_mb * MB)
+        cluster.wait_until_stored()
+        names, to = (f"--queue={name}", f"--new-name={name}-again"), (*cluster.to, *cluster.certificates)
+        restored = here.restore("queue", *names, *to)
+        with Channel(cluster.amqp[0]) as channel:
+            channel.send(spec.Queue.Delete(queue=f"{name}-again")).expect(spec.Queue.DeleteOk)
+        drain(cluster, name)
+        cluster.wait_until_stored()
+        asked = f"--since={began}", f"--until={datetime.fromtimestamp(cluster.stored(), UTC).isoformat()}", "--fate=acknowledged,waiting"
+        told = here.run("history", f"--archive={here.url}", *here.options, names[0], *asked, "--summary")
+        replayed = here.restore("replay", *names, *asked, *to)
+        must(count(cluster, f"{name}-again") == stock.messages, f"not all of {stock.messages} messages were replayed")
+        for what, done in ("restore", restored), ("history", told), ("replay", replayed):
+            report(f"time of a {what} of {size_mb:g} MB", [done.seconds], "s")
+            report(f"peak memory of a {what} of {size_mb:g} MB", [done.peak_mib], "MiB")
+        report(f"time of the replay beside the restore, {size_mb:g} MB", [replayed.seconds / restored.seconds], "times", 2)
+        rounds.append(replayed)
+    report("peak memory of the larger replay beside the smaller", [rounds[1].peak_mib / rounds[0].peak_mib], "times", 1.5)
+
+
 def with_site(part: Callable[[Site, Given], None]) -> Callable[[Given, Path], None]:
     @functools.wraps(part)
     def measure(given: Given, folder: Path) -> None:
@@ -239,7 +275,8 @@ OPTIONS = [
     Option("queues", 10_000, "idle queues"),
     Option("failover-mb", 1000, "MB in the queue of the part failover", positive),
     Option("size-mb", 500, "MB in the smaller queue of the part size", positive),
+    Option("replay-mb", 100, "MB in the smaller queue of the part replay", positive),
     Option("large-body", 16_384, "bytes of a message in the part size"),
     Option("store", "s3", "s3, which is MinIO on this machine, or directory", lambda text: one_of(text, "s3", "directory")),
 ]
-SUITE = Suite.of(__doc__, [with_site(part) for part in (cost, points, idle, failover, size)], OPTIONS, check=check_disk, folder=tempfile.gettempdir())
+SUITE = Suite.of(__doc__, [with_site(part) for part in (cost, points, idle, failover, size, replay)], OPTIONS, check=check_disk, folder=tempfile.gettempdir())

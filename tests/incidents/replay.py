@@ -92,6 +92,7 @@ class Watch:
         tools = self.config.parent / "tools"
         if not tools.exists():
             tools.mkdir()
-            (tools / "rabbitmqctl").symlink_to(RUN.program)
+            for name in "rabbitmqctl", "holdfast-broker":
+                (tools / name).symlink_to(RUN.program)
         environment = os.environ | {"PATH": f"{tools}:{os.environ['PATH']}", "HOLDFAST_CONFIG": str(self.config)}
         return subprocess.check_output(["bash", "-c", command], env=environment, text=True)

@@ -125,7 +125,8 @@ class Applications:
 
 @contextlib.contextmanager
 def watched(folder: Path) -> Iterator[Watch]:
-    with brokers.new_holdfast(folder.name, 3, ["--listeners=mqtt"]) as cluster, prometheus(folder, [it["http"] for it in cluster.members()]) as address:
+    options = ["--listeners=mqtt", f"--archive={folder}/archive"]
+    with brokers.new_holdfast(folder.name, 3, options) as cluster, prometheus(folder, [it["http"] for it in cluster.members()]) as address:
         yield Watch(cluster, address, Path(cluster.members()[0]["config"]))
 
 
@@ -161,6 +162,9 @@ class TestAllAtOnce:
         finding = watch.named("retention-loss", "analytics", alerts=True)
         first = watch.broker.api("GET", "queues", "/", finding["stream"])["first_offset"]
         assert finding["topic"] == "clicks" and 0 < finding["figures"]["lost"] < first
+        assert "retention" in watch.paste(finding["next_step"])
+        with contextlib.closing(Consumer(Applications(watch.broker).kafka | {"group.id": "again"})) as consumer:
+            assert consumer.get_watermark_offsets(TopicPartition("clicks.replay", 0), PATIENCE)[1] >= first
 
     def test_4_producers_leak(self, watch: Watch) -> None:
         assert watch.named("producer-leak", CLIENT, alerts=True)["client"]["name"] == "leaky"
@@ -169,7 +173,9 @@ class TestAllAtOnce:
         assert watch.named("connection-churn", CLIENT, alerts=False)["severity"] == "notice"
 
     def test_6_a_policy_drops_messages(self, watch: Watch) -> None:
-        assert watch.named("messages-dropped", "mails", alerts=False)["figures"]["maxlen"] > 0
+        finding = watch.named("messages-dropped", "mails", alerts=False)
+        assert "length-limit" in watch.paste(finding["next_step"])
+        assert 0 < finding["figures"]["maxlen"] <= (watch.broker.ready("/", "mails.replay") or 0)
         pages = (urllib.request.urlopen(f"http://{it['http']}/metrics/per-object").read().decode() for it in watch.broker.members())
         series = {name for page in pages for name, _, value in (line.rpartition(" ") for line in page.splitlines()) if value != "0"}
         assert 'rabbitmq_global_messages_dead_lettered_maxlen_total{dead_letter_strategy="disabled"}' in series

@@ -5,6 +5,7 @@ import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from threading import Event
+from typing import Any
 
 import pika
 import pytest
@@ -49,19 +50,36 @@ def publisher(broker: Broker, vhost: str, exchange: str, key: Callable[[int], st
 
 
 def test_one_consumer_of_a_fan_out_never_acknowledges(members: SmallVolumes, watch: Watch) -> None:
-    def consume(stop: Event) -> None:
-        with watch.broker.channel() as channel:
-            channel.basic_consume("stuck", lambda *_: None)
-            channel.basic_consume("healthy", lambda *_: None, auto_ack=True)
-            while not stop.is_set():
-                channel.connection.sleep(0.2)
+    ledger: dict[str, list[str]] = {"stuck": [], "healthy": []}
+
+    def acknowledge(channel: Any, method: Any, *_: object) -> None:
+        ledger[method.consumer_tag].append(method.routing_key)
+        channel.basic_ack(method.delivery_tag)
+
+    def consumer(queue: str, *lives: Callable[..., None]) -> Application:
+        """It is restarted when its connection is closed."""
+
+        def consume(stop: Event) -> None:
+            for on_message in lives:
+                with contextlib.suppress(pika.exceptions.ConnectionClosedByBroker), watch.broker.channel() as channel:
+                    channel.basic_consume(queue, on_message, consumer_tag=queue)
+                    while not stop.is_set():
+                        channel.connection.sleep(0.2)
+
+        return consume
 
     for queue in "stuck", "healthy":
         watch.broker.declare("/", queue)
         watch.broker.api("POST", "bindings", "/", "e", "amq.fanout", "q", queue, body={})
-    with running(consume, publisher(watch.broker, "/", "amq.fanout", str)):
-        assert watch.named("disk-filling", "stuck", alerts=True)["client"]["connection"]
-        assert not members.full_members() and list(watch.alerts) == [("disk-filling", "stuck")]
+    with running(consumer("stuck", lambda *_: None, acknowledge), consumer("healthy", acknowledge)):
+        with running(publisher(watch.broker, "/", "amq.fanout", str)):
+            finding = watch.named("disk-filling", "stuck", alerts=True)
+            assert finding["client"]["connection"]
+            assert not members.full_members() and list(watch.alerts) == [("disk-filling", "stuck")]
+            watch.paste(finding["next_step"])
+            watch.wait("the end", lambda: ("disk-filling", "stuck") not in watch.findings)
+        watch.wait("the last messages", lambda: ledger["stuck"] == ledger["healthy"])
+    assert ledger["stuck"] == [str(number) for number in range(len(ledger["healthy"]))]
 
 
 def test_a_topic_fills_the_volumes_and_all_members_are_killed(members: SmallVolumes, watch: Watch) -> None:

@@ -17,7 +17,7 @@ import pytest
 pytestmark = [pytest.mark.slow, pytest.mark.needs("tools")]
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-PAGES = [DOCS / "tutorial-failover.md", DOCS / "tutorial-pitr.md", DOCS / "tutorial-groups.md", DOCS / "tutorial-poison.md"]
+PAGES = [DOCS / f"tutorial-{name}.md" for name in ("failover", "pitr", "groups", "poison", "bad-deploy")]
 ISOLATED = ["timeout", "--signal=KILL", "300", "unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc"]
 END_OF_STEP = "--- end of step ---"
 

@@ -32,6 +32,20 @@ for number in range(count):
 connection.close()
 "#;
 
+const PUBLISH_MARKED: &str = r#"
+import sys, pika
+uri, queue, count, mark = sys.argv[1], sys.argv[2], int(sys.argv[3]), sys.argv[4]
+connection = pika.BlockingConnection(pika.URLParameters(uri))
+channel = connection.channel()
+channel.queue_declare(queue=queue, durable=True)
+channel.queue_bind(queue, "amq.topic", '#')
+channel.confirm_delivery()
+properties = pika.BasicProperties(delivery_mode=2, headers={"mark": mark})
+for number in range(count):
+    channel.basic_publish("amq.topic", mark, b"message %d" % number, properties)
+connection.close()
+"#;
+
 /// Consumes and acknowledges `count` messages, which must arrive in order. Prints their number plus that of all further
 /// messages.
 const CONSUME: &str = r#"
@@ -97,11 +111,13 @@ pub fn python() -> PathBuf {
 }
 
 async fn script(text: &str, uri: &str, queue: &str, count: u32) -> Result<String> {
+    script_with(text, &[uri, queue, &count.to_string()]).await
+}
+
+async fn script_with(text: &str, args: &[&str]) -> Result<String> {
     let python = python();
     let python = python.to_str().context("the path of Python")?;
-    run_program(python, &["-c", text, uri, queue, &count.to_string()], None)
-        .await
-        .context("run .ci/install when pika is missing")
+    run_program(python, &[&["-c", text], args].concat(), None).await.context("run .ci/install when pika is missing")
 }
 
 /// Declares a durable queue, publishes `count` persistent messages without confirms, and closes.
@@ -118,6 +134,14 @@ pub async fn publish(uri: &str, queue: &str, count: u32) -> Result<()> {
 /// If pika is not installed or the script fails. The error contains its output.
 pub async fn publish_with_confirms(uri: &str, queue: &str, count: u32) -> Result<()> {
     script(PUBLISH_WITH_CONFIRMS, uri, queue, count).await.map(drop)
+}
+
+/// As [`publish_with_confirms`], with `mark` as the routing key and as the value of the header `mark`.
+///
+/// # Errors
+/// If pika is not installed or the script fails. The error contains its output.
+pub async fn publish_marked(uri: &str, queue: &str, count: u32, mark: &str) -> Result<()> {
+    script_with(PUBLISH_MARKED, &[uri, queue, &count.to_string(), mark]).await.map(drop)
 }
 
 /// Consumes and acknowledges up to `count` messages, which must arrive in the order of publishing. Returns their

@@ -1,8 +1,10 @@
 """The rows of the table of survival: each kind of stored state, written and read by a real client."""
 
 import abc
+import os
 import socket
 import struct
+import subprocess
 import uuid
 from typing import Any, ClassVar
 
@@ -16,7 +18,7 @@ from cases.promises.protocols import Amqp, Amqp1, Kafka, Mqtt, Stomp
 from cases.promises.protocols.openwire import OpenWire, ReturningOpenWire
 from cases.promises.tenant import Tenant
 from harness import HOST, TIMEOUT, openwire
-from harness.brokers import until
+from harness.brokers import PATIENCE, RUN, until
 from harness.dialects import properties
 
 NO_MESSAGES = {"Move": "it is no message", "Shovel": "it is no message"}
@@ -607,6 +609,25 @@ class HttpParked(HttpSteering):
         same([it.body for it in self.tenant.cluster.take(self.login.vhost, "q", 3)], [b"a", b"b", b"c"])
 
 
+class Replayed(State):
+    """Messages that expired in `q`, and must not expire again."""
+
+    queue, ignores_limits = "q.replay", True
+    lacks: ClassVar = {"Shovel": "a shovel's destination is no replay"}
+
+    def fill(self) -> None:
+        self.tenant.cluster.publish(self.login.vhost, "q", "abc", expiration="1")
+        until("their expiry", lambda: self.tenant.ready("q") == 0)
+        replay = "restore", "replay", f"--vhost={self.login.vhost}", "--queue=q", f"--new-name={self.queue}", "--since=1h"
+        environment = os.environ | {"HOLDFAST_CONFIG": self.tenant.cluster.members()[0]["config"]}
+        subprocess.run([RUN.program, *replay], env=environment, check=True, timeout=PATIENCE)
+
+    def check(self) -> None:
+        same(self.tenant.get("queues", self.queue)["arguments"]["x-holdfast-replay-of"], "q")
+        taken = self.tenant.cluster.take(self.login.vhost, self.queue, 3)
+        same([(it.body, it.properties.headers["x-replayed-from"]) for it in taken], [(b"a", "q"), (b"b", "q"), (b"c", "q")])
+
+
 class HttpJob(HttpSteering):
     """It has moved one message, and waits for its target with two more."""
 
@@ -697,7 +718,7 @@ ALL: tuple[type[State], ...] = (
     *(JmsDelayed, JmsDeadLetters),
     *(KafkaRecords, KafkaGroups, KafkaProducers, KafkaTransactions, KafkaOpenTransaction, KafkaAcls),
     *(AmqpGroups, AmqpGroupsByKey, Amqp1Groups),
-    *(HttpPause, HttpRate, HttpParked, HttpJob),
+    *(HttpPause, HttpRate, HttpParked, HttpJob, Replayed),
     *(OpenWireSubscription, OpenWireSends, OpenWireNames),
     *(Amqp1Selected, AmqpBindingSelectors, AmqpJmsGroups),
     *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),

@@ -19,6 +19,7 @@ mod external_access;
 mod failback;
 mod failover;
 mod gitops;
+mod history;
 mod kafka;
 mod live_changes;
 mod management;
@@ -312,6 +313,12 @@ pub const CASES: &[Case] = &[
         shows: "the store is away for longer than the backlog lasts: confirms go on, the gap is reported, and later points are whole",
         by_name_only: false,
         run: |c| Box::pin(archive_outage::run(c)),
+    },
+    Case {
+        name: "history",
+        shows: "acknowledged messages are found in the archive and replayed in order; no status, Event or log has anything of them",
+        by_name_only: false,
+        run: |c| Box::pin(history::run(c)),
     },
     Case {
         name: "standby",
