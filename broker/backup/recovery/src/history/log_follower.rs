@@ -1,10 +1,7 @@
-//! Runs the machines of the queues that are asked for over an archive's entries, and notes where entries are missing.
-
-use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+//! Runs one queue's machine over its archived entries, and notes where entries are missing.
 
 use bytes::Bytes;
-use holdfast_archive::{Archive, Head, Item, LogPosition, LogVisitor, Page, Piece, Plan, Stretch, TOLERANCE_MS};
+use holdfast_archive::{Head, LogPosition, Page, TOLERANCE_MS};
 use holdfast_machines::codec::entry_time_ms;
 use holdfast_machines::ids::{Incarnation, RaftGroupId};
 use holdfast_machines::queue::{Fate, MessageEvent, QueueMachine};
@@ -19,7 +16,7 @@ use super::queue_messages::QueueMessages;
 use super::spool::{Row, Rows, Runs, Scratch, Spool};
 use super::state_payloads::{Publish, StatePayloads};
 use super::stream_messages::StreamMessages;
-use super::{FateCounts, HistoryError, Progress};
+use super::{FateCounts, HistoryError};
 use crate::restore::Applied;
 
 /// What all queues share.
@@ -28,8 +25,8 @@ pub(super) struct Context<'a, S> {
     pub(super) spool: &'a mut Spool<S>,
     pub(super) payloads: &'a mut StatePayloads<S>,
     pub(super) memory_left: &'a mut isize,
-    head: &'a Head,
-    holes: &'a mut Vec<Hole>,
+    pub(super) head: &'a Head,
+    pub(super) holes: &'a mut Vec<Hole>,
 }
 
 impl<S> Context<'_, S> {
@@ -63,6 +60,13 @@ impl Affected {
 pub(super) enum Continuity {
     SameLog,
     OtherLog,
+}
+
+/// Where a promoted standby has taken a queue over.
+#[derive(Clone, Copy)]
+pub(super) struct Handover {
+    pub(super) time_ms: u64,
+    pub(super) index: u64,
 }
 
 /// One queue or stream. Only one of `queue` and `stream` gets messages.
@@ -183,7 +187,7 @@ impl Follower {
 
     /// A successor has taken over the messages that the queue has now. What the former primary does with them afterwards
     /// has no effect there.
-    fn hand_over(&mut self, index: u64, cx: &mut Context<'_, impl Scratch>) -> Result<(), HistoryError> {
+    pub(super) fn hand_over(&mut self, index: u64, cx: &mut Context<'_, impl Scratch>) -> Result<(), HistoryError> {
         if self.inherited_index.is_none() {
             self.inherited_index = Some(index);
             self.close(Fate::Waiting, None, cx)?;
@@ -191,7 +195,7 @@ impl Follower {
         Ok(())
     }
 
-    fn take_state(
+    pub(super) fn take_state(
         &mut self,
         incarnation: Incarnation,
         mut applied: Applied,
@@ -249,7 +253,7 @@ impl Follower {
         machine.queue_name(self.lifetime.id).is_none_or(|(_, name)| name == self.lifetime.name)
     }
 
-    fn take_entry(
+    pub(super) fn take_entry(
         &mut self,
         at: ApplyMeta,
         payload: &Bytes,
@@ -307,137 +311,57 @@ impl Follower {
             && (!has_open || matcher.query.range_of == RangeOf::End)
             && self.machine.as_ref().is_some_and(is_last_log)
     }
-}
 
-/// The second walk through one archive.
-pub(super) struct Followers<'a, S> {
-    pub(super) all: Vec<Follower>,
-    /// The places in `all` of those that are not done.
-    pub(super) by_group: BTreeMap<RaftGroupId, Vec<usize>>,
-    pub(super) matcher: &'a Matcher,
-    pub(super) spool: &'a mut Spool<S>,
-    pub(super) payloads: &'a mut StatePayloads<S>,
-    pub(super) head: &'a Head,
-    /// The point from which a successor has continued.
-    pub(super) claim: Option<Plan>,
-    pub(super) holes: Vec<Hole>,
-    /// For the newest messages of all queues together.
-    pub(super) memory_left: isize,
-    pub(super) progress: Progress,
-    pub(super) report: &'a mut dyn FnMut(Progress),
-}
-
-impl<S: Scratch> Followers<'_, S> {
-    pub(super) fn run(&mut self, archive: &Archive, stretch: Stretch, has_successor: bool) -> Result<(), HistoryError> {
-        for (place, follower) in self.all.iter().enumerate() {
-            self.by_group.entry(follower.lifetime.group).or_default().push(place);
-        }
-        archive.walk(stretch, self)?;
-        let (head, until_ms) = (self.head, self.matcher.query.until_ms);
-        let newest_ms = head.newest.map_or(0, |point| point.time_ms);
-        // A former primary has no more entries, once its tail is archived.
-        let end_ms = if has_successor || head.ownership.claim().is_some() { newest_ms } else { until_ms };
-        for group in Vec::from_iter(self.by_group.keys().copied()) {
-            let exists = head.places.contains_key(&group) || head.behind.contains(&group);
-            self.each_of(group, |follower, cx| {
-                if !exists && (follower.lifetime.deleted_ms.is_some() || follower.machine.is_some()) {
-                    return follower.vanish(newest_ms, cx);
-                }
-                if follower.complete_ms < end_ms.min(until_ms) {
-                    cx.report(follower.hole(HoleCause::AfterArchive, end_ms, Affected::default()));
-                }
-                follower.finish(Fate::Waiting, None, cx).map(drop)
-            })?;
-        }
-        Ok(())
-    }
-
-    fn each_of(
+    /// Takes the points of a page, after its entries.
+    pub(super) fn pass(
         &mut self,
-        group: RaftGroupId,
-        mut work: impl FnMut(&mut Follower, &mut Context<'_, S>) -> Result<(), HistoryError>,
+        page: &Page,
+        handover: Option<Handover>,
+        cx: &mut Context<'_, impl Scratch>,
     ) -> Result<(), HistoryError> {
-        let Self { all, by_group, matcher, spool, payloads, holes, memory_left, head, .. } = self;
-        let Some(places) = by_group.get_mut(&group) else { return Ok(()) };
-        let mut cx = Context { matcher, spool, payloads, memory_left, head, holes };
-        places.iter().try_for_each(|place| work(&mut all[*place], &mut cx))?;
-        places.retain(|place| !all[*place].is_done);
-        if places.is_empty() {
-            by_group.remove(&group);
-        }
-        Ok(())
-    }
-}
-
-impl<S: Scratch> LogVisitor for Followers<'_, S> {
-    type Error = HistoryError;
-
-    fn wants(&self, group: RaftGroupId) -> bool {
-        self.by_group.contains_key(&group)
-    }
-
-    fn take(&mut self, Item { group, incarnation, piece }: Item) -> Result<(), HistoryError> {
-        let (Piece::Payload { index, payload: bytes }
-        | Piece::Entry { index, payload: bytes, .. }
-        | Piece::Machine { index, snapshot: bytes, .. }) = &piece;
-        self.progress.done += bytes.len() as u64;
-        (self.report)(self.progress);
-        let inherited = self.claim.as_ref().and_then(|claim| claim.places.get(&group).copied());
-        let is_later = |it: &LogPosition| match it.incarnation == incarnation {
-            true => it.index < *index,
-            false => it.incarnation.counter < incarnation.counter,
-        };
-        if let Some(place) = inherited.filter(is_later).filter(|_| !matches!(piece, Piece::Payload { .. })) {
-            self.each_of(group, |follower, cx| follower.hand_over(place.index, cx))?;
-        }
-        match piece {
-            Piece::Payload { index, payload } => self.payloads.add(index, &payload)?,
-            Piece::Entry { index, term, payload } => {
-                self.each_of(group, |follower, cx| follower.take_entry(ApplyMeta { index, term }, &payload, cx))?;
+        let group = self.lifetime.group;
+        let is_current = *self.epoch.get_or_insert(page.author.epoch) == page.author.epoch;
+        for point in &page.points {
+            if point.deleted.contains(&group) && point.time_ms >= self.lifetime.earliest_ms {
+                if let Some(handover) = handover.filter(|it| it.time_ms <= point.time_ms) {
+                    self.hand_over(handover.index, cx)?;
+                }
+                return self.vanish(point.time_ms, cx);
             }
-            Piece::Machine { index, term, snapshot } => {
-                self.each_of(group, |follower, cx| {
-                    follower.take_state(
-                        incarnation,
-                        Applied::restore(group.0, ApplyMeta { index, term }, &snapshot)?,
-                        cx,
-                    )
-                })?;
-                self.payloads.clear();
+            if self.machine.is_some() && is_current && !point.behind.contains(&group) {
+                self.complete_ms = self.complete_ms.max(point.time_ms);
+                let is_moved = |(of, place): &(RaftGroupId, LogPosition)| {
+                    *of == group && self.machine.as_ref().is_some_and(|it| it.0 == place.incarnation)
+                };
+                if self.recovery.is_some() && point.moved.iter().any(is_moved) {
+                    self.end_recovery(point.time_ms, cx);
+                }
             }
+        }
+        if self.is_settled(cx.matcher, cx.head) {
+            self.finish(Fate::Waiting, None, cx)?;
         }
         Ok(())
     }
 
-    fn pass(&mut self, page: &Page) -> Result<ControlFlow<()>, HistoryError> {
-        let head = self.head;
-        for group in Vec::from_iter(self.by_group.keys().copied()) {
-            let claim = self.claim.as_ref().and_then(|it| Some((it.point.time_ms, it.places.get(&group)?.index)));
-            self.each_of(group, |follower, cx| {
-                let is_current = *follower.epoch.get_or_insert(page.author.epoch) == page.author.epoch;
-                for point in &page.points {
-                    if point.deleted.contains(&group) && point.time_ms >= follower.lifetime.earliest_ms {
-                        if let Some((_, index)) = claim.filter(|(claim_ms, _)| *claim_ms <= point.time_ms) {
-                            follower.hand_over(index, cx)?;
-                        }
-                        return follower.vanish(point.time_ms, cx);
-                    }
-                    if follower.machine.is_some() && is_current && !point.behind.contains(&group) {
-                        follower.complete_ms = follower.complete_ms.max(point.time_ms);
-                        let is_moved = |(of, place): &(RaftGroupId, LogPosition)| {
-                            *of == group && follower.machine.as_ref().is_some_and(|it| it.0 == place.incarnation)
-                        };
-                        if follower.recovery.is_some() && point.moved.iter().any(is_moved) {
-                            follower.end_recovery(point.time_ms, cx);
-                        }
-                    }
-                }
-                if follower.is_settled(cx.matcher, head) {
-                    follower.finish(Fate::Waiting, None, cx)?;
-                }
-                Ok(())
-            })?;
+    /// The archive has no more entries. It should have had all up to `end_ms`.
+    pub(super) fn end_with_archive(
+        &mut self,
+        end_ms: u64,
+        cx: &mut Context<'_, impl Scratch>,
+    ) -> Result<(), HistoryError> {
+        let (head, group) = (cx.head, self.lifetime.group);
+        let exists = head.places.contains_key(&group) || head.behind.contains(&group);
+        if !exists && (self.lifetime.deleted_ms.is_some() || self.machine.is_some()) {
+            return self.vanish(head.newest.map_or(0, |point| point.time_ms), cx);
         }
-        Ok(if self.by_group.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        if self.complete_ms < end_ms.min(cx.matcher.query.until_ms) {
+            cx.report(self.hole(HoleCause::AfterArchive, end_ms, Affected::default()));
+        }
+        self.finish(Fate::Waiting, None, cx).map(drop)
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.is_done
     }
 }

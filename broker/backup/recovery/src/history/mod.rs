@@ -8,13 +8,14 @@
 //! |---|---|
 //! | `query` | which messages are asked for |
 //! | `lifetimes` | the first walk: which queues had these names, and when |
-//! | `log_follower` | the second walk: one queue's machine, and the holes in its entries |
+//! | `followers`, `log_follower` | the second walk; one queue's machine, and the holes in its entries |
 //! | `queue_messages`, `stream_messages` | what is known of the messages of a queue, or of a stream |
 //! | `holes` | what the archive lacks |
 //! | `spool`, `state_payloads` | messages in scratch space; the payloads that come before a machine |
 //! | `past_message` | a message as users get it |
 //! | `replay` | turns messages into batches for a new queue |
 
+mod followers;
 mod holes;
 mod lifetimes;
 mod log_follower;
@@ -34,9 +35,10 @@ use holdfast_machines::queue::Fate;
 use holdfast_machines::{MachineVersion, planted_bug};
 
 use crate::restore::SourceError;
+use followers::Followers;
 pub use holes::{Hole, HoleCause};
 use lifetimes::Lifetimes;
-use log_follower::{Follower, Followers};
+use log_follower::Follower;
 pub use past_message::{PastMessage, Position};
 use query::Matcher;
 pub use query::{Query, RangeOf, fates_to_replay};
