@@ -101,7 +101,9 @@ fn finding_json(finding: Finding, session: Option<&SessionReport>) -> Json {
             "routing_key": it.routing_key, "description": describe(&it, connection.as_deref()),
         })
     });
-    let stuck = connection.as_deref().filter(|_| finding.kind == FindingKind::StuckConsumer.name());
+    let is_of_kind = |kind: FindingKind| finding.kind == kind.name();
+    let is_stuck = [FindingKind::StuckConsumer, FindingKind::DiskFilling].into_iter().any(is_of_kind);
+    let stuck = connection.as_deref().filter(|_| is_stuck);
     json!({
         "kind": finding.kind,
         "severity": finding.severity.name(),
