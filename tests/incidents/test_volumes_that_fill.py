@@ -1,6 +1,7 @@
 """Replays the incidents in which a backlog fills the volumes."""
 
 import contextlib
+import itertools
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -9,7 +10,7 @@ from typing import Any
 
 import pika
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness.brokers import PATIENCE, RUN, Broker
@@ -84,18 +85,52 @@ def test_one_consumer_of_a_fan_out_never_acknowledges(members: SmallVolumes, wat
 
 def test_a_topic_fills_the_volumes_and_all_members_are_killed(members: SmallVolumes, watch: Watch) -> None:
     kafka = {"bootstrap.servers": members.addresses[0]["kafka"]}
-    admin = AdminClient(kafka)
-    admin.create_topics([NewTopic("clicks", 6)])["clicks"].result(PATIENCE)
-    producer = Producer(kafka | {"message.timeout.ms": 2000})
-    while not members.full_members():
-        for partition in range(6):
-            producer.produce("clicks", BODY, partition=partition)
+    admin, partitions = AdminClient(kafka), range(6)
+    admin.create_topics([NewTopic("clicks", len(partitions))])["clicks"].result(PATIENCE)
+    # The key of each confirmed record, by partition and offset.
+    confirmed: dict[tuple[int, int], bytes] = {}
+    keys = (str(number) for number in itertools.count())
+
+    def note(error: object, record: Any) -> None:
+        if not error:
+            confirmed[record.partition(), record.offset()] = record.key()
+
+    def produce(producer: Producer) -> None:
+        for partition in partitions:
+            producer.produce("clicks", BODY, next(keys), partition=partition, on_delivery=note)
         producer.flush(PATIENCE)
+
+    def group(name: str) -> contextlib.closing[Consumer]:
+        return contextlib.closing(Consumer(kafka | {"group.id": name, "enable.auto.commit": False, "auto.offset.reset": "error"}))
+
+    producer = Producer(kafka | {"message.timeout.ms": 2000, "enable.idempotence": True})
+    while not members.full_members():
+        produce(producer)
+    newest = len(confirmed) // len(partitions) - 1
+    unread = newest * 3 // 4
+    for name, offset in ("billing", newest), ("analytics", unread):
+        with group(name) as consumer:
+            consumer.commit(offsets=[TopicPartition("clicks", it, offset) for it in partitions], asynchronous=False)
     for step in members.kill, members.run:
         for at in range(3):
             step(at)
     members.grow_to(3)
     assert watch.named("disk-filling", "clicks", alerts=True)["type"] == "topic"
+    watch.wait("the groups' offsets", lambda: "trim_consumed" in watch.findings["disk-filling", "clicks"]["next_step"])
+    assert f"clicks: {unread * len(partitions)}." in watch.paste(watch.findings["disk-filling", "clicks"]["next_step"])
+    watch.wait("the end", lambda: ("disk-filling", "clicks") not in watch.findings and not members.full_members())
+
+    before = len(confirmed)
+    produce(Producer(kafka))
+    assert len(confirmed) == before + len(partitions)
+    expected, read = {(it, offset): key for (it, offset), key in confirmed.items() if offset >= unread}, {}
+    with group("analytics") as consumer:
+        consumer.assign([TopicPartition("clicks", it) for it in partitions])
+        while not expected.keys() <= read.keys():
+            record = consumer.poll(PATIENCE)
+            assert record and not record.error()
+            read[record.partition(), record.offset()] = record.key()
+    assert expected.items() <= read.items() and len(set(read.values())) == len(read)
 
 
 def test_the_backlog_of_one_tenant_gets_a_quota(members: SmallVolumes, watch: Watch) -> None:

@@ -82,6 +82,11 @@ impl Watched {
         }
     }
 
+    /// See [`StreamWatch::consumed_bytes`].
+    pub(super) fn consumed_bytes(&self) -> u64 {
+        self.stream.as_ref().map_or(0, |stream| stream.consumed_bytes)
+    }
+
     /// Returns false once there is nothing to watch.
     fn sample(&mut self, machine: &QueueMachine, queue: QueueId, now_ms: u64, now: Instant) -> bool {
         let (Some(stats), Some(activity)) = (machine.stats(queue), machine.activity(queue)) else { return false };

@@ -38,11 +38,18 @@ pub(super) struct StreamWatch {
     removed_end: History,
     readers: BTreeMap<(ObjectType, String), Reader>,
     is_new: bool,
+    /// About how much of the stream all its readers have consumed. It is 0 without readers, or without a retention
+    /// limit, since such a stream may be meant to keep everything.
+    pub(super) consumed_bytes: u64,
+}
+
+fn has_retention(stream: &Stream) -> bool {
+    stream.rules().max_age_ms.or(stream.rules().max_bytes).is_some()
 }
 
 impl StreamWatch {
     pub(super) fn new() -> Self {
-        Self { removed_end: History::new(0), readers: BTreeMap::new(), is_new: true }
+        Self { removed_end: History::new(0), readers: BTreeMap::new(), is_new: true, consumed_bytes: 0 }
     }
 
     pub(super) fn sample<'a>(
@@ -81,6 +88,9 @@ impl StreamWatch {
             let lag_s = lag_ms / 1_000;
             self.readers.insert(key, Reader { offset, lag, lag_s, is_active, gone_s, still_since, seen_at, retention });
         }
+        let max_lag = self.readers.values().map(|it| it.lag).max().filter(|_| has_retention(stream));
+        let consumed = max_lag.map_or(0, |lag| stream.messages().saturating_sub(lag));
+        self.consumed_bytes = consumed * (stream.bytes() / stream.messages().max(1));
     }
 
     pub(super) fn judge(
@@ -92,7 +102,7 @@ impl StreamWatch {
         out: &mut Collector<'_>,
     ) {
         let Some(info) = meta.queue(queue) else { return };
-        let has_retention = stream.rules().max_age_ms.or(stream.rules().max_bytes).is_some();
+        let has_retention = has_retention(stream);
         let is_compacted = meta.topic_settings(queue).compacts();
         let has_no_limit = !has_retention && !is_compacted;
         judge(&Stats::Stream(StreamStats { object: Object::of_queue(info), bytes: stream.bytes(), has_no_limit }), out);

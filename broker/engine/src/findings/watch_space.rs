@@ -67,6 +67,7 @@ impl SpaceWatch {
                 ..Backlog::default()
             });
             (sum.bytes, sum.headroom) = (sum.bytes.plus(it.bytes.trend()), sum.headroom.saturating_add(it.headroom));
+            sum.consumed_bytes += if meta.topic_settings(*queue).compacts() { 0 } else { it.consumed_bytes() };
         }
         let stats = VolumeStats {
             member: &cluster.member_view().name_or_number(cluster.me()),

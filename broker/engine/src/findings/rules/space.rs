@@ -28,6 +28,8 @@ pub(in crate::findings) struct Backlog<'a> {
     pub bytes: Trend,
     /// How much more it can store before its own limits stop its growth.
     pub headroom: u64,
+    /// What `trim_consumed` would free, long before retention does.
+    pub consumed_bytes: u64,
     /// Whether it was named as the volume filled. It is not the largest for that.
     pub was_named: bool,
     pub stuck_consumer: Option<SessionId>,
@@ -103,6 +105,38 @@ fn culprits<'a>(backlogs: &[Backlog<'a>], is_full: bool) -> Vec<Backlog<'a>> {
     vhosts.into_values().max_by_key(weight).into_iter().collect()
 }
 
+struct Remedy {
+    advice: String,
+    next_step: String,
+}
+
+/// No next step deletes a message that a known reader still needs.
+fn remedy(backlog: &Backlog<'_>, volume: &VolumeStats<'_>) -> Remedy {
+    let Backlog { object, bytes, consumed_bytes, stuck_consumer, tenant, .. } = *backlog;
+    if consumed_bytes > bytes.now / NAMED_PART {
+        return Remedy {
+            advice: "Lower its retention, or grow the volumes. Until then, delete what all its groups and named \
+                     consumers have read, unless an application reads it without storing offsets."
+                .into(),
+            next_step: rabbitmqctl("trim_consumed --execute", Some(object.vhost), &[object.name]),
+        };
+    }
+    let advice = match object.type_ {
+        ObjectType::Topic | ObjectType::Stream => "Lower its retention, or grow the volumes.",
+        _ if stuck_consumer.is_some() => "Close the consumer that acknowledges nothing, or grow the volumes.",
+        _ => "Consume or purge its messages, or grow the volumes.",
+    };
+    // In whole mebibytes, so that all members suggest the same.
+    let quota = (volume.total_bytes / 2) >> 20 << 20;
+    match tenant.filter(|it| it.quotas.stored_bytes.is_none_or(|present| present > quota)) {
+        Some(limits) => Remedy {
+            advice: format!("{advice} A quota for its virtual host spares the others."),
+            next_step: set_quota(object.vhost, limits, quota),
+        },
+        None => Remedy { advice: advice.into(), next_step: list_backlogs(object.vhost) },
+    }
+}
+
 pub(super) fn judge_volume(volume: &VolumeStats<'_>, out: &mut Collector<'_>) {
     let used = volume.backlogs.iter().fold(Trend::default(), |sum, it| sum.plus(it.bytes));
     let (unlimited, filling) = beyond_limits(volume);
@@ -115,7 +149,8 @@ pub(super) fn judge_volume(volume: &VolumeStats<'_>, out: &mut Collector<'_>) {
     };
     let is_full = volume.has_alarm || seconds_left.is_none();
     let suspects = if is_full { volume.backlogs } else { &unlimited };
-    for Backlog { object, bytes, stuck_consumer, tenant, .. } in culprits(suspects, is_full) {
+    for backlog in culprits(suspects, is_full) {
+        let Backlog { object, bytes, stuck_consumer, .. } = backlog;
         out.add(Kind::DiskFilling, severity, object, || {
             let (member, stored, rate) = (volume.member, size(bytes.now), bytes.per_s() as u64);
             let summary = match seconds_left {
@@ -132,19 +167,11 @@ pub(super) fn judge_volume(volume: &VolumeStats<'_>, out: &mut Collector<'_>) {
                 }
             };
             let figures = [("bytes", bytes.now), ("bytes_per_second", rate)];
-            let remedy = match object.type_ {
-                ObjectType::Topic | ObjectType::Stream => "Lower its retention, or grow the volumes.",
-                _ if stuck_consumer.is_some() => "Close the consumer that acknowledges nothing, or grow the volumes.",
-                _ => "Consume or purge its messages, or grow the volumes.",
-            };
-            // In whole mebibytes, so that all members suggest the same.
-            let quota = (volume.total_bytes / 2) >> 20 << 20;
-            let tenant = tenant.filter(|it| it.quotas.stored_bytes.is_none_or(|present| present > quota));
-            let spare_others = tenant.map_or("", |_| " A quota for its virtual host spares the others.");
+            let Remedy { advice, next_step } = remedy(&backlog, volume);
             Details {
                 summary,
-                advice: format!("{remedy}{spare_others}"),
-                next_step: tenant.map_or_else(|| list_backlogs(object.vhost), |it| set_quota(object.vhost, it, quota)),
+                advice,
+                next_step,
                 figures: figures.into_iter().chain(seconds_left.map(|left| ("seconds_left", left))).collect(),
                 consumer: stuck_consumer,
                 ..Details::default()

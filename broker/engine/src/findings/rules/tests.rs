@@ -199,6 +199,15 @@ fn the_suggested_quota_keeps_the_tenants_other_limits() {
 }
 
 #[test]
+fn trimming_is_suggested_only_if_it_frees_much() {
+    for (consumed_mib, command) in [(0, "list_queues"), (100, "list_queues"), (700, "trim_consumed --execute -p / t")] {
+        let topic = Backlog { consumed_bytes: consumed_mib * MIB, ..backlog("t", 800, 0) };
+        let next_step = found(&volume(0, &[topic]), "[]").remove(0).next_step;
+        assert!(next_step.starts_with(&format!("rabbitmqctl {command}")), "{consumed_mib} MiB: {next_step}");
+    }
+}
+
+#[test]
 fn the_manual_has_a_section_for_each_kind() {
     let page = include_str!("../../../../../docs/findings.md");
     let headings: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("### ")).collect();

@@ -117,6 +117,7 @@ static COMMANDS: &[Command] = &[
     ctl(Kind::StreamChange, "set_stream_offset STREAM NAME OFFSET|TIME|first|last|next", VHOST).of(ALSO_STREAMS),
     ctl(Kind::StreamChange, "delete_stream_offset STREAM NAME", VHOST).of(ALSO_STREAMS),
     ctl(Kind::StreamChange, "trim_stream STREAM OFFSET|TIME|last|next", VHOST).of(ALSO_STREAMS),
+    ctl(Kind::StreamChange, "trim_consumed TOPIC|STREAM", &["vhost", "execute"]).of(ALSO_STREAMS),
     ctl(Kind::Close, "close_connection NAME [REASON]", &[]),
     ctl(Kind::Close, "close_all_connections [REASON]", &["vhost", "global", "limit", "per-connection-delay"]),
     ctl(Kind::Close, "close_all_user_connections USER [REASON]", &[]),

@@ -39,6 +39,7 @@ mod show_memory_and_config;
 mod stream_trim_and_offsets;
 mod super_streams;
 mod table_output;
+mod trim_consumed;
 mod upgrade;
 
 /// The exit codes of RabbitMQ's `rabbitmqctl`, which are those of `sysexits.h`.

@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value as Json, json};
 
-use super::{Api, CommandError, CtlArgs, segment};
+use super::{Api, CommandError, CtlArgs, segment, trim_consumed};
 use crate::archive::options::parse_time;
 
 /// Carries out the command. Returns what to print.
@@ -15,6 +15,7 @@ pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> 
             let done = api.call(Method::POST, &format!("{}/trim", path(stream)), Some(body("before", place)?)).await?;
             format!("Messages removed: {}. Stream {stream} begins at offset {}", done["trimmed"], done["first_offset"])
         }
+        ("trim_consumed", [name]) => trim_consumed::execute(args, api, name).await?,
         ("set_stream_offset", [stream, name, place]) => {
             let done = api.call(Method::PUT, &of_name(stream, name), Some(body("to", place)?)).await?;
             format!("{name} continues at offset {} of stream {stream}", done["offset"])

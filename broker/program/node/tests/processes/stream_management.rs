@@ -35,6 +35,20 @@ async fn consume(channel: &Channel, tag: &str) -> Consumer {
     channel.basic_consume("events".into(), tag.into(), BasicConsumeOptions::default(), arguments).await.unwrap()
 }
 
+/// The stream begins at offset 6.
+async fn only_consumed_messages_are_trimmed(tool: &Ctl, root: &User<'_>) {
+    let first_offset = format!("{QUEUE}?columns=first_offset");
+    tool.says(&["-q", "set_stream_offset", "events", NAME, "8"], "");
+    let counted = format!(
+        "Messages that all readers of events have consumed: at most 2. Its readers are {NAME:?}. Applications that \
+         store no offset are not among them. To delete these messages, add --execute\n"
+    );
+    tool.says(&["trim_consumed", "events"], &counted);
+    let removed = format!("Messages removed from events: 2. Its readers are {NAME:?}\n");
+    tool.says(&["trim_consumed", "events", "--execute"], &removed);
+    comes_to_be(root, &first_offset, json!({"first_offset": 8})).await;
+}
+
 async fn take(consumer: &mut Consumer, offsets: Range<u64>) {
     for offset in offsets {
         let delivery = tokio::time::timeout(TIMEOUT, consumer.next()).await.unwrap().unwrap().unwrap();
@@ -197,7 +211,9 @@ async fn a_stream_is_watched_reset_and_trimmed_through_any_member() {
     tool.fails(&["trim_stream", "events", "yesterday"], 64, "RFC 3339");
     tool.says(&["-s", "list_streams"], "events\t4\t6\t10\t1\t4\n");
     tool.comes_to_say(&["-s", "list_stream_offsets"], &format!("events\t{NAME}\t6\t4\tfalse\t0\n")).await;
+    only_consumed_messages_are_trimmed(&tool, &root).await;
     tool.says(&["-q", "delete_stream_offset", "events", NAME], "");
+    tool.fails(&["trim_consumed", "events", "--execute"], 70, "no group or named consumer has an offset");
     tool.fails(&["delete_stream_offset", "events", NAME], 70, "no stored offset");
     limits_above_the_volume_are_warned_of(&root).await;
 }
