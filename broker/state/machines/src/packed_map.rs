@@ -6,7 +6,8 @@
 //! its difference to the one before). Only a few recently changed blocks are open, so changes of a short map
 //! cause no packing. Neither the results of reads nor the encoded form depend on which blocks are open.
 
-use crate::codec::{Codec, DecodeError, Reader, Writer};
+mod encoding;
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::ops::{Bound, Range, RangeBounds};
@@ -20,8 +21,6 @@ const OPEN_BLOCKS: usize = 4;
 const SCATTERED_OPEN_BLOCKS: usize = 4096;
 /// From this many blocks on, such a map packs each new block as soon as it is full.
 const SCATTERED_FRESH_BLOCKS: usize = 64;
-/// Number of records that the encoded form packs together.
-const ENCODED_TOGETHER: usize = 1024;
 
 /// A record that can be stored in a [`PackedMap`].
 pub trait Record: Copy + Default + fmt::Debug {
@@ -110,11 +109,33 @@ impl<'a> Packed<'a> {
 #[derive(Clone, Debug)]
 enum Content<R> {
     Open(VecDeque<R>),
-    /// Shared between copies of the map, so that a machine with ten million messages can be copied in milliseconds.
-    Packed {
-        bytes: Arc<[u8]>,
-        len: usize,
-    },
+    Packed(PackedBlock),
+}
+
+#[derive(Clone, Debug)]
+struct PackedBlock {
+    /// The records, and then the last one again by itself. They are shared between copies of the map, so that a machine
+    /// with ten million messages can be copied in milliseconds.
+    bytes: Arc<[u8]>,
+    /// Where the records end.
+    end: u32,
+    len: u32,
+}
+
+impl PackedBlock {
+    fn new<R: Record>(mut records: Vec<u8>, len: usize, last: &R) -> Self {
+        let end = records.len() as u32;
+        last.pack(&R::default(), &mut records);
+        Self { bytes: records.into(), end, len: len as u32 }
+    }
+
+    fn records(&self) -> Packed<'_> {
+        Packed(&self.bytes[..self.end as usize])
+    }
+
+    fn last<R: Record>(&self) -> Option<R> {
+        R::unpack(&R::default(), &mut Packed(&self.bytes[self.end as usize..])).filter(|_| self.len > 0)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -128,20 +149,27 @@ impl<R: Record> Block<R> {
     fn records(&self) -> Records<'_, R> {
         match &self.content {
             Content::Open(records) => Records::Open(records.iter()),
-            Content::Packed { bytes, .. } => Records::Packed { input: Packed(bytes), before: R::default() },
+            Content::Packed(block) => Records::Packed { input: block.records(), before: R::default() },
         }
     }
 
     fn len(&self) -> usize {
         match &self.content {
             Content::Open(records) => records.len(),
-            Content::Packed { len, .. } => *len,
+            Content::Packed(block) => block.len as usize,
+        }
+    }
+
+    fn last(&self) -> Option<R> {
+        match &self.content {
+            Content::Open(records) => records.back().copied(),
+            Content::Packed(block) => block.last(),
         }
     }
 
     #[inline(never)]
     fn open(&mut self) {
-        if let Content::Packed { .. } = self.content {
+        if let Content::Packed(_) = self.content {
             let mut records = VecDeque::with_capacity(BLOCK);
             records.extend(self.records());
             self.content = Content::Open(records);
@@ -151,7 +179,7 @@ impl<R: Record> Block<R> {
     fn opened(&mut self) -> Option<&mut VecDeque<R>> {
         match &mut self.content {
             Content::Open(records) => Some(records),
-            Content::Packed { .. } => None,
+            Content::Packed(_) => None,
         }
     }
 }
@@ -188,19 +216,14 @@ fn place_of<R: Record>(records: &VecDeque<R>, key: &R::Key) -> Result<usize, usi
     }
 }
 
-fn pack<R: Record>(records: impl IntoIterator<Item = R>, out: &mut Vec<u8>) {
-    let mut before = R::default();
-    for record in records {
-        record.pack(&before, out);
-        before = record;
-    }
-}
-
 fn packed<R: Record>(records: impl ExactSizeIterator<Item = R>) -> Content<R> {
     let len = records.len();
-    let mut bytes = Vec::with_capacity(len * 8);
-    pack(records, &mut bytes);
-    Content::Packed { bytes: bytes.into(), len }
+    let (mut bytes, mut before) = (Vec::with_capacity(len * 8), R::default());
+    for record in records {
+        record.pack(&before, &mut bytes);
+        before = record;
+    }
+    Content::Packed(PackedBlock::new(bytes, len, &before))
 }
 
 /// Records sorted by key. Adding at the end and removing from the front cost about as much as with a deque. All other
@@ -242,7 +265,7 @@ impl<R: Record> PackedMap<R> {
     pub fn memory_bytes(&self) -> usize {
         let of_content = |block: &Block<R>| match &block.content {
             Content::Open(records) => records.capacity() * size_of::<R>(),
-            Content::Packed { bytes, .. } => bytes.len(),
+            Content::Packed(block) => block.bytes.len(),
         };
         let all = self.blocks.capacity() * size_of::<Block<R>>() + self.blocks.iter().map(of_content).sum::<usize>();
         if self.is_empty() { 0 } else { all }
@@ -292,11 +315,7 @@ impl<R: Record> PackedMap<R> {
     }
 
     pub fn last(&self) -> Option<R> {
-        let block = self.blocks.back()?;
-        match &block.content {
-            Content::Open(records) => records.back().copied(),
-            Content::Packed { .. } => block.records().last(),
-        }
+        self.blocks.back()?.last()
     }
 
     /// The record with the highest key below `key`.
@@ -316,9 +335,7 @@ impl<R: Record> PackedMap<R> {
                 let at = records.binary_search_by_key(key, R::key).ok()?;
                 records.get(at).copied()
             }
-            Content::Packed { .. } => {
-                block.records().find(|record| record.key() >= *key).filter(|one| one.key() == *key)
-            }
+            Content::Packed(_) => block.records().find(|record| record.key() >= *key).filter(|one| one.key() == *key),
         }
     }
 
@@ -373,35 +390,6 @@ impl<R: Record> PackedMap<R> {
         records.push_back(record);
         self.blocks.push_back(Block { lower, content: Content::Open(records) });
         self.record_open(lower);
-    }
-
-    /// Appends packed records from a snapshot. Most of their bytes are copied as they are, because packing ten million
-    /// records again would take most of the time of a start. Only the first record of each block is packed again: its
-    /// difference refers to a record in another block.
-    fn append_row(&mut self, row: &[u8]) -> Result<(), DecodeError> {
-        let (mut rest, mut before) = (Packed(row), R::default());
-        while !rest.0.is_empty() {
-            let (mut lower, mut first, mut others, mut len) = (None, Vec::new(), rest.0, 0);
-            while len < BLOCK && !rest.0.is_empty() {
-                let record = R::unpack(&before, &mut rest).ok_or(DecodeError::Invalid("an invalid packed record"))?;
-                if self.top.is_some_and(|top| record.key() <= top) {
-                    return Err(DecodeError::Invalid("packed records are not in ascending order"));
-                }
-                self.top = Some(record.key());
-                if lower.is_none() {
-                    lower = self.top;
-                    record.pack(&R::default(), &mut first);
-                    others = rest.0;
-                }
-                before = record;
-                len += 1;
-            }
-            let Some(lower) = lower else { break };
-            let bytes = [&first, &others[..others.len() - rest.0.len()]].concat();
-            self.blocks.push_back(Block { lower, content: Content::Packed { bytes: bytes.into(), len } });
-            self.len += len;
-        }
-        Ok(())
     }
 
     /// Appends a full block. Its keys must be higher than all others.
@@ -484,7 +472,7 @@ impl<R: Record> PackedMap<R> {
             }
             block.content = match block.content {
                 Content::Open(_) => Content::Open(left),
-                Content::Packed { .. } => packed(left.into_iter()),
+                Content::Packed(_) => packed(left.into_iter()),
             };
         }
         if let Some(blocks) = emptied {
@@ -560,7 +548,7 @@ impl<R: Record> PackedMap<R> {
     #[inline]
     fn open(&mut self, at: usize) -> Option<&mut VecDeque<R>> {
         let block = self.blocks.get_mut(at)?;
-        if let Content::Packed { .. } = block.content {
+        if let Content::Packed(_) = block.content {
             block.open();
             let lower = block.lower;
             self.record_open(lower);
@@ -617,37 +605,6 @@ impl<R: Record> FromIterator<R> for PackedMap<R> {
         let mut map = Self::default();
         map.extend(records);
         map
-    }
-}
-
-/// The encoded form: the number of records, then packed records in groups of `ENCODED_TOGETHER`. It depends only on
-/// the records, not on the blocks.
-impl<R: Record> Codec for PackedMap<R> {
-    fn encode(&self, out: &mut Writer) {
-        out.varint(self.len as u64);
-        let mut records = self.iter();
-        let mut bytes = Vec::new();
-        loop {
-            bytes.clear();
-            pack(records.by_ref().take(ENCODED_TOGETHER), &mut bytes);
-            if bytes.is_empty() {
-                return;
-            }
-            out.bytes(&bytes);
-        }
-    }
-
-    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
-        let count = input.length()?;
-        let mut map = Self::default();
-        while map.len < count {
-            let bytes = input.bytes()?;
-            if bytes.is_empty() {
-                return Err(DecodeError::Truncated);
-            }
-            map.append_row(&bytes)?;
-        }
-        if map.len == count { Ok(map) } else { Err(DecodeError::Invalid("more records than were announced")) }
     }
 }
 

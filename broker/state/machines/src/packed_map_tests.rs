@@ -1,6 +1,7 @@
 //! Tests of the packed map.
 
 use super::*;
+use crate::codec::{Codec, Writer};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -36,7 +37,7 @@ impl Record for Pair {
 fn bytes_of(map: &PackedMap<Pair>) -> usize {
     let of_block = |block: &Block<Pair>| match &block.content {
         Content::Open(records) => records.capacity() * size_of::<Pair>(),
-        Content::Packed { bytes, .. } => bytes.len(),
+        Content::Packed(block) => block.bytes.len(),
     };
     map.blocks.capacity() * size_of::<Block<Pair>>() + map.blocks.iter().map(of_block).sum::<usize>()
 }
@@ -76,16 +77,33 @@ fn extreme_differences_decode_to_the_same_numbers() {
     }
 }
 
+/// The released format, written record by record.
+fn encoded(count: usize, records: &[Pair]) -> bytes::Bytes {
+    let mut out = Writer::default();
+    out.varint(count as u64);
+    for row in records.chunks(1024) {
+        let (mut bytes, mut before) = (Vec::new(), Pair::default());
+        row.iter().for_each(|record| record.pack(&std::mem::replace(&mut before, *record), &mut bytes));
+        out.bytes(&bytes);
+    }
+    out.into_bytes()
+}
+
+#[test]
+fn encoding_unpacks_few_records_wherever_rows_and_blocks_end() {
+    for removed in [0, 1, 2, 64, BLOCK - 1, BLOCK] {
+        let mut map: PackedMap<Pair> = (0..20 * 1024).map(|key| Pair { key, value: key as u32 % 5 }).collect();
+        map.remove_each(&Vec::from_iter(0..removed as u64), |_| true);
+        let expected = encoded(map.len(), &Vec::from_iter(map.iter()));
+        UNPACKED.set(0);
+        assert_eq!(map.to_bytes(), expected, "{removed}");
+        assert!(UNPACKED.get() < map.len() / 6, "{} of {} records", UNPACKED.get(), map.len());
+    }
+}
+
 #[test]
 fn packed_records_in_wrong_order_or_number_are_refused() {
-    let encode = |count: u64, records: &[Pair]| {
-        let mut out = Writer::default();
-        out.varint(count);
-        let mut bytes = Vec::new();
-        pack(records.iter().copied(), &mut bytes);
-        out.bytes(&bytes);
-        PackedMap::<Pair>::from_bytes(&out.into_bytes()).map(|map| map.len())
-    };
+    let encode = |count, records: &[Pair]| PackedMap::<Pair>::from_bytes(&encoded(count, records)).map(|map| map.len());
     let (low, high) = (Pair { key: 1, value: 1 }, Pair { key: 2, value: 1 });
     assert_eq!(encode(2, &[low, high]), Ok(2));
     assert!(encode(2, &[high, low]).is_err());
@@ -162,6 +180,7 @@ proptest! {
         let all: Vec<(u64, u32)> = ours.iter().map(|one| (one.key, one.value)).collect();
         prop_assert_eq!(&all, &plain.into_iter().collect::<Vec<_>>());
         let bytes = ours.to_bytes();
+        prop_assert_eq!(&bytes, &encoded(ours.len(), &Vec::from_iter(ours.iter())));
         let mut back = PackedMap::<Pair>::from_bytes(&bytes).unwrap();
         let mut again: PackedMap<Pair> = ours.iter().collect();
         prop_assert_eq!(back.to_bytes(), &bytes[..]);
