@@ -273,6 +273,7 @@ impl Process {
             site: self.site,
             replication: crate::mutants::at_limits(mutation, self.limits.clone()),
             repacking: RepackSettings { interval: Duration::from_millis(50), is_eager: true },
+            min_job_round_bytes: 512,
             budgets: budgets_for(start.seed),
             compression: compression_for(start.seed),
             workers: workers_for(start.seed),

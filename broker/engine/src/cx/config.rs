@@ -72,6 +72,8 @@ pub struct MemberConfig {
     /// Limits and times of replication. The engine fills in [`HostConfig::cluster`].
     pub replication: HostConfig,
     pub repacking: RepackSettings,
+    /// The size of a job's rounds on a fast disk. Smaller ones would spend most of their time on commits.
+    pub min_job_round_bytes: usize,
     /// The disks that the last forced recovery of this member's data directory relied on. Empty if there was no
     /// recovery.
     pub recovered_with: Vec<MemberUuid>,
@@ -206,6 +208,7 @@ impl Default for MemberConfig {
             recover_after: None,
             replication: HostConfig::default(),
             repacking: RepackSettings::default(),
+            min_job_round_bytes: 96 << 10,
             recovered_with: Vec::new(),
             archive: None,
         }

@@ -44,12 +44,21 @@ fn bodies(word: &str, count: usize) -> Vec<String> {
 
 /// Declares `q` and its parked queue, and publishes [`bodies`].
 fn fill(cluster: &mut Cluster, declaration: Method, count: usize) -> Client {
+    fill_with(cluster, declaration, &bodies("", count))
+}
+
+/// [`bodies`] of which a round takes three.
+fn large_bodies(word: &str, count: usize) -> Vec<String> {
+    bodies(word, count).into_iter().map(|body| body + &" ".repeat(40_000)).collect()
+}
+
+fn fill_with(cluster: &mut Cluster, declaration: Method, bodies: &[String]) -> Client {
     let mut client = cluster.client(0);
     client.call(cluster, 1, declaration);
     add_queue(cluster, PARKED, parked_queue_arguments("q"));
     client.confirm_select(cluster);
-    bodies("", count).iter().for_each(|body| client.publish(cluster, "q", body));
-    client.wait_confirmed(cluster, count as u64);
+    bodies.iter().for_each(|body| client.publish(cluster, "q", body));
+    client.wait_confirmed(cluster, bodies.len() as u64);
     client
 }
 
@@ -148,9 +157,9 @@ fn every_kind_of_queue_parks_and_unparks_also_while_it_is_paused() {
 #[test]
 fn whichever_member_dies_in_whichever_step_nothing_is_lost_or_repeated() {
     let mut unfinished = 0;
-    for (steps, victim) in (0..24).flat_map(|steps| (0..3).map(move |victim| (steps, victim))) {
+    for (steps, victim) in (0..48).flat_map(|steps| (0..3).map(move |victim| (steps, victim))) {
         let cluster = &mut Cluster::ready(3);
-        fill(cluster, plain(), 20);
+        fill_with(cluster, plain(), &large_bodies("", 20));
         cluster.ask(
             0,
             request("q", JobRequest::Start { spec: for_bad(JobAction::Park), accepts_unsafe_target: false })
@@ -164,9 +173,22 @@ fn whichever_member_dies_in_whichever_step_nothing_is_lost_or_repeated() {
         unfinished += usize::from(!had_ended);
         assert_eq!((job.summary.state, job.summary.counts.done), (JobState::Done, 10), "{steps} {victim}");
         let found = [cluster.take_all("q"), cluster.take_all(PARKED)];
-        assert_eq!(found, [bodies("good", 20), bodies("bad", 20)], "{steps} {victim}");
+        assert!(found == [large_bodies("good", 20), large_bodies("bad", 20)], "{steps} {victim}");
     }
     assert!(unfinished > 20, "only {unfinished} jobs were under way");
+}
+
+#[test]
+fn a_round_takes_one_log_entry_in_its_queue_and_one_in_its_target() {
+    let entries_of_job = |rounds: usize| {
+        let cluster = &mut Cluster::ready(3);
+        fill_with(cluster, plain(), &large_bodies("", 6 * rounds));
+        let before = cluster.member(0).metrics().raft.last;
+        start(cluster, for_bad(JobAction::Park));
+        assert_eq!(state_after(cluster, 2), JobState::Done);
+        cluster.member(0).metrics().raft.last - before
+    };
+    assert_eq!(entries_of_job(14) - entries_of_job(4), 2 * 10);
 }
 
 #[test]

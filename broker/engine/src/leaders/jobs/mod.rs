@@ -8,6 +8,7 @@
 //! | `turn` | what a job does next |
 //! | `take_matches` | searches for a job, and tells the machine which messages to take |
 //! | `rounds` | sends taken messages to their targets |
+//! | `round_size` | how many of them travel together |
 //! | `targets` | where a message goes, and what it looks like there |
 //! | `permissions` | what a job's user must be allowed |
 //! | `find` | lists and counts matches, and changes nothing |
@@ -15,6 +16,7 @@
 
 mod find;
 pub(crate) mod permissions;
+mod round_size;
 mod rounds;
 mod search;
 mod take_matches;

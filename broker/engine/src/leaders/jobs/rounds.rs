@@ -1,18 +1,20 @@
 //! Sends the messages that a job has taken to their targets, one round at a time.
 //!
 //! The messages of a round are sent at most once, by the leader that has proposed it. Every other leader only closes it.
+//! The end of a round and the beginning of the next usually share one log entry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use holdfast_machines::codec::Message;
 use holdfast_machines::ids::{MessageRef, QueueId};
 use holdfast_machines::queue::{
-    JobCommand, JobReply, JobState, JobStep, JobSummary, PauseReason, QueueCapacity, QueueCommand, QueueReply, RoundId,
-    RoundPart,
+    Job, JobCommand, JobReply, JobState, JobStep, JobSummary, PauseReason, QueueCapacity, QueueCommand, QueueReply,
+    RoundId, RoundPart,
 };
 use holdfast_machines::time::{Duration, Instant};
 
+use super::round_size::{Amount, RoundSize};
 use super::search::COPIED_STEP_BYTES;
 use super::targets::{Routes, risk_of};
 use super::turn::{ALL_HELD_BYTES, LedJob, PROPOSE_AGAIN, size_of};
@@ -24,9 +26,6 @@ use crate::leaders::attach_message_contents::ContentUnavailable;
 use crate::peer_protocol::raft_group_ids::group_of;
 use crate::stats::JobWait;
 
-pub(super) const ROUND_MESSAGES: usize = 4_096;
-/// A round ends with the message that reaches this size.
-pub(super) const ROUND_BYTES: usize = 1 << 20;
 /// A target that has taken nothing is asked again after this time.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 
@@ -53,6 +52,10 @@ struct Plan {
 }
 
 impl Plan {
+    fn amount(&self) -> Amount {
+        Amount { messages: self.parts.values().map(Vec::len).sum(), bytes: self.bytes }
+    }
+
     fn round_parts(&self) -> Vec<RoundPart> {
         let part = |(target, all): (&QueueId, &Vec<(MessageRef, Message)>)| RoundPart {
             target: *target,
@@ -75,7 +78,7 @@ enum Stage {
     Closing {
         number: u64,
         requests: Vec<Closing>,
-        bytes: usize,
+        sent: Amount,
     },
     Ending {
         number: u64,
@@ -83,9 +86,18 @@ enum Stage {
     },
 }
 
+/// A round whose targets have stored all its messages, and whose end was proposed.
+#[derive(Clone, Copy)]
+struct StoredRound {
+    number: u64,
+    amount: Amount,
+}
+
 #[derive(Default)]
 pub(super) struct Rounds {
     stage: Stage,
+    size: RoundSize,
+    last_stored: Option<StoredRound>,
     /// What targets took when they last replied. The others are tried.
     capacities: BTreeMap<QueueId, QueueCapacity>,
     not_before: Instant,
@@ -94,9 +106,16 @@ pub(super) struct Rounds {
 impl Rounds {
     pub(super) fn held_bytes(&self) -> usize {
         match &self.stage {
-            Stage::Beginning { plan: Plan { bytes, .. }, .. } | Stage::Closing { bytes, .. } => *bytes,
+            Stage::Beginning { plan, .. } => plan.bytes,
+            Stage::Closing { sent, .. } => sent.bytes,
             Stage::Idle | Stage::Ending { .. } => 0,
         }
+    }
+
+    /// The messages that the machine still lists as taken, although their targets have them.
+    pub(super) fn leaving(&self, job: &Job) -> Option<Amount> {
+        let is_open = |round: &StoredRound| round.number == job.last_round().number && job.open_round().is_some();
+        self.last_stored.filter(is_open).map(|round| round.amount)
     }
 
     /// Returns true if the request needs no further answer.
@@ -132,19 +151,19 @@ impl JobRunner<'_> {
         let (is_running, now) = (job.summary().state == JobState::Running, self.cx.now);
         let is_awaited = |at: Instant| now.since(at) < PROPOSE_AGAIN;
         let is_answered = |it: &Closing| it.is_durable && it.reply.is_some();
-        let mut sent_bytes = 0;
+        let mut sent = Amount::default();
         match std::mem::take(&mut led.round.stage) {
             stage @ Stage::Beginning { number, at, .. } if round.number < number && is_running && is_awaited(at) => {
                 return led.round.stage = stage;
             }
             Stage::Beginning { number, plan, .. } => {
                 if round.number == number && is_running && open == Some(plan.round_parts()) {
-                    sent_bytes = plan.bytes;
+                    sent = plan.amount();
                     self.send(round, plan);
                 }
             }
-            Stage::Closing { number, requests, .. } if requests.iter().all(is_answered) => {
-                return self.end_round(of, number, &requests, led);
+            Stage::Closing { number, requests, sent } if requests.iter().all(is_answered) => {
+                return self.end_round(of, number, &requests, sent, led);
             }
             stage @ Stage::Closing { .. } => return led.round.stage = stage,
             stage @ Stage::Ending { number, at } if round.number == number && open.is_some() && is_awaited(at) => {
@@ -154,7 +173,7 @@ impl JobRunner<'_> {
         }
         if let Some(parts) = open {
             let requests = parts.iter().map(|part| self.close(of, round, part.target)).collect();
-            led.round.stage = Stage::Closing { number: round.number, requests, bytes: sent_bytes };
+            led.round.stage = Stage::Closing { number: round.number, requests, sent };
             // Targets that are gone have answered already.
             self.leaders.jobs.wake_job(of);
         }
@@ -187,7 +206,7 @@ impl JobRunner<'_> {
         Closing { request, target, reply: None, is_durable: false }
     }
 
-    fn end_round(&mut self, of: SearchedQueue, number: u64, requests: &[Closing], led: &mut LedJob) {
+    fn end_round(&mut self, of: SearchedQueue, number: u64, requests: &[Closing], sent: Amount, led: &mut LedJob) {
         let mut stored = Vec::new();
         for Closing { target, reply, .. } in requests {
             let (count, capacity) = match reply {
@@ -200,9 +219,13 @@ impl JobRunner<'_> {
         if !self.job(of).is_some_and(|job| job.open_round().is_some() && job.last_round().number == number) {
             return;
         }
-        if stored.iter().all(|count| count.unwrap_or(0) == 0) {
-            (led.round.not_before, led.wait) = (self.cx.now + ASK_AGAIN, Some(JobWait::FullTarget));
+        match stored.iter().flatten().map(|count| *count as usize).sum() {
+            0 => (led.round.not_before, led.wait) = (self.cx.now + ASK_AGAIN, Some(JobWait::FullTarget)),
+            all if all == sent.messages => led.round.last_stored = Some(StoredRound { number, amount: sent }),
+            _ => {}
         }
+        let write_time = self.cluster.replicas.hosts().map(|hosts| hosts.usual_write_time()).unwrap_or_default();
+        led.round.size.adapt(write_time, self.cx.config.min_job_round_bytes);
         self.propose(of, JobStep::EndRound { number, stored });
         led.round.stage = Stage::Ending { number, at: self.cx.now };
     }
@@ -210,7 +233,12 @@ impl JobRunner<'_> {
     /// Proposes the next round if there is one. Breaks if the job's turn is over.
     pub(super) fn begin_round(&mut self, of: SearchedQueue, job: &JobSummary, led: &mut LedJob) -> ControlFlow<()> {
         let has_memory = led.held_bytes() > 0 || self.leaders.jobs.held_bytes < ALL_HELD_BYTES;
-        let is_due = matches!(led.round.stage, Stage::Idle) && self.cx.now >= led.round.not_before && has_memory;
+        let is_ending = matches!(led.round.stage, Stage::Ending { .. });
+        let is_free = match is_ending {
+            true => self.job(of).is_some_and(|job| led.round.leaving(job).is_some()),
+            false => matches!(led.round.stage, Stage::Idle),
+        };
+        let is_due = is_free && self.cx.now >= led.round.not_before && has_memory;
         let Some(round) = self.job(of).filter(|_| is_due).map(|job| job.last_round()) else {
             return if led.wait.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
         };
@@ -224,13 +252,14 @@ impl JobRunner<'_> {
             led.round.stage = Stage::Beginning { number, plan, at: self.cx.now };
             return ControlFlow::Continue(());
         }
-        match obstacle {
+        // An obstacle is met again once the last round has ended.
+        match obstacle.filter(|_| !is_ending) {
             None => return ControlFlow::Continue(()),
             Some(Obstacle::Unread(messages)) => self.read_for(QueueTask { of, task: Task::Job }, messages),
             Some(Obstacle::Unsafe) => self.pause_for(of, PauseReason::TargetUnsafe, led),
             Some(Obstacle::Full(target)) => {
                 let requests = vec![self.close(of, round, target)];
-                led.round.stage = Stage::Closing { number: round.number, requests, bytes: 0 };
+                led.round.stage = Stage::Closing { number: round.number, requests, sent: Amount::default() };
                 (led.round.not_before, led.wait) = (self.cx.now + ASK_AGAIN, Some(JobWait::FullTarget));
             }
             Some(Obstacle::Wait(wait)) => led.wait = Some(wait),
@@ -240,9 +269,21 @@ impl JobRunner<'_> {
         ControlFlow::Break(())
     }
 
+    pub(super) fn round_limit(&self, led: &LedJob) -> Amount {
+        led.round.size.limit(self.cx.config.min_job_round_bytes)
+    }
+
+    /// The first taken messages that are not in the open round.
+    fn next_taken(&self, of: SearchedQueue, count: usize) -> Vec<MessageRef> {
+        let Some(job) = self.job(of) else { return Vec::new() };
+        let in_round = BTreeSet::from_iter(job.open_round().into_iter().flatten().flat_map(|part| &part.messages));
+        job.taken().filter(|at| !in_round.contains(at)).take(count).collect()
+    }
+
     /// Adds taken messages to the plan, in order.
     fn fill(&mut self, of: SearchedQueue, job: &JobSummary, led: &mut LedJob, plan: &mut Plan) -> Result<(), Obstacle> {
-        let taken = Vec::from_iter(self.job(of).into_iter().flat_map(|job| job.taken()).take(ROUND_MESSAGES));
+        let limit = self.round_limit(led);
+        let taken = self.next_taken(of, limit.messages);
         for (place, at) in taken.iter().enumerate() {
             let read = || self.leaders.content(of.group, *at, self.cluster, self.cx).map(detached);
             let message = led.contents.remove(at).map_or_else(read, Ok).map_err(|why| match why {
@@ -278,7 +319,7 @@ impl JobRunner<'_> {
             }
             plan.bytes += size_of(&message);
             plan.parts.entry(target).or_default().push((*at, routes.moved(message, info)));
-            if plan.bytes >= ROUND_BYTES {
+            if plan.bytes >= limit.bytes {
                 break;
             }
         }

@@ -9,19 +9,18 @@ use holdfast_machines::ids::MessageRef;
 use holdfast_machines::queue::{DeliveryRate, JobAction, JobStep, JobSummary};
 use holdfast_machines::time::Instant;
 
-use super::rounds::{ROUND_BYTES, ROUND_MESSAGES};
+use super::round_size::Amount;
 use super::search::Search;
 use super::targets::Routes;
 use super::turn::{ALL_HELD_BYTES, LedJob, PROPOSE_AGAIN, size_of};
 use super::{JobRunner, QueueTask, Task};
-use crate::amqp::routing_headers::detached;
+use crate::amqp::routing_headers::{OVERHEAD_BYTES, detached};
 use crate::leaders::assignments::SearchedQueue;
 
 /// One round is under way while the next is collected.
-const AHEAD_MESSAGES: u64 = 2 * ROUND_MESSAGES as u64;
-const AHEAD_BYTES: u64 = 2 * ROUND_BYTES as u64;
+const AHEAD_ROUNDS: usize = 2;
 /// The search waits while consumers hold this many matches.
-const MAX_MARKED: u64 = 100_000;
+const MAX_MARKED: usize = 100_000;
 /// Without a match, progress is recorded after this many messages.
 const RECORD_AFTER: u64 = 20_000;
 
@@ -29,7 +28,7 @@ const RECORD_AFTER: u64 = 20_000;
 struct ProposedTake {
     from: MessageRef,
     messages: Vec<MessageRef>,
-    bytes: u64,
+    bytes: usize,
     at: Instant,
 }
 
@@ -41,12 +40,6 @@ pub(super) struct JobSearch {
     kept: u64,
     proposed: VecDeque<ProposedTake>,
     rate: Option<DeliveryRate>,
-}
-
-/// How much a search may take now.
-struct Allowance {
-    messages: u64,
-    bytes: u64,
 }
 
 impl JobRunner<'_> {
@@ -74,13 +67,13 @@ impl JobRunner<'_> {
                     *kept += 1;
                     return ControlFlow::Continue(());
                 }
-                take.bytes += size_of(&found.message) as u64;
+                take.bytes += size_of(&found.message);
                 led.contents.insert(found.scanned.at, detached(found.message));
             }
             rate.iter_mut().for_each(DeliveryRate::spend);
             picks.push(found.scanned.pick);
             take.messages.push(found.scanned.at);
-            let has_room = (picks.len() as u64) < allowance.messages && take.bytes < allowance.bytes;
+            let has_room = picks.len() < allowance.messages && take.bytes < allowance.bytes;
             if has_room { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         let to = search.position();
@@ -104,18 +97,27 @@ impl JobRunner<'_> {
         }
     }
 
-    fn allowance(&self, of: SearchedQueue, led: &LedJob) -> Option<Allowance> {
+    /// How much the search may take now. It waits until there is room for half a round, since each take is a log entry.
+    fn allowance(&self, of: SearchedQueue, led: &LedJob) -> Option<Amount> {
         let (job, search) = (self.job(of)?, led.search.as_ref()?);
-        let proposed = search.proposed.iter().map(|take| take.messages.len() as u64).sum::<u64>();
-        let ahead_bytes = job.taken_bytes() + search.proposed.iter().map(|take| take.bytes).sum::<u64>();
-        // Messages that have waited for a full target must not arrive faster than the rate afterwards.
-        let max_ahead = search.rate.map_or(AHEAD_MESSAGES, |rate| AHEAD_MESSAGES.min(rate.per_second.into()));
-        let messages = (max_ahead.saturating_sub(job.taken_count() + proposed))
-            .min(MAX_MARKED.saturating_sub(job.marked_count() + proposed))
-            .min(search.rate.map_or(u64::MAX, |rate| rate.allowance()));
         let is_deletion = job.summary().spec.action == JobAction::Delete;
+        let round = if is_deletion { Amount::MAX_ROUND } else { self.round_limit(led) };
+        let proposed: usize = search.proposed.iter().map(|take| take.messages.len()).sum();
+        let (taken, leaving) = (job.taken_count() as usize, led.round.leaving(job).unwrap_or_default());
+        let proposed_bytes: usize = search.proposed.iter().map(|take| take.bytes).sum();
+        let ahead_bytes = job.taken_bytes() as usize + taken * OVERHEAD_BYTES + proposed_bytes;
+        let room = Amount {
+            messages: (AHEAD_ROUNDS * round.messages + leaving.messages).saturating_sub(taken + proposed),
+            bytes: (AHEAD_ROUNDS * round.bytes + leaving.bytes).saturating_sub(ahead_bytes),
+        };
+        // Messages that have waited for a full target must not arrive faster than the rate afterwards.
+        let by_rate = search.rate.map_or(usize::MAX, |rate| {
+            (rate.per_second as usize).saturating_sub(taken + proposed).min(rate.allowance() as usize)
+        });
+        let messages =
+            room.messages.min(MAX_MARKED.saturating_sub(job.marked_count() as usize + proposed)).min(by_rate);
         let left = if is_deletion { usize::MAX } else { ALL_HELD_BYTES.saturating_sub(self.leaders.jobs.held_bytes) };
-        let bytes = AHEAD_BYTES.saturating_sub(ahead_bytes).min(left as u64);
-        (messages > 0 && bytes > 0).then_some(Allowance { messages, bytes })
+        let has_room = 2 * room.messages >= round.messages && 2 * room.bytes >= round.bytes;
+        (has_room && messages > 0 && left > 0).then_some(Amount { messages, bytes: room.bytes.min(left) })
     }
 }

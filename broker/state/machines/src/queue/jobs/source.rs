@@ -121,7 +121,10 @@ impl Job {
     /// Returns false if the round does not follow the last one, or has a message that is not taken.
     fn begin_round(&mut self, number: u64, parts: Vec<RoundPart>) -> bool {
         let is_next = self.is_running() && self.open_round.is_none() && number == self.rounds + 1;
-        let is_valid = is_next && parts.iter().flat_map(|part| &part.messages).all(|at| self.has_taken(at));
+        // A round usually has the first taken messages, and looking one up may unpack a whole block.
+        let first = Vec::from_iter(self.taken().take(parts.iter().map(|part| part.messages.len()).sum()));
+        let is_taken = |at: &MessageRef| first.binary_search(at).is_ok() || self.has_taken(at);
+        let is_valid = is_next && parts.iter().flat_map(|part| &part.messages).all(is_taken);
         if is_valid {
             (self.rounds, self.open_round) = (number, Some(parts).filter(|parts| !parts.is_empty()));
         }
