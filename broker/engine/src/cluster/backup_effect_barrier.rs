@@ -129,6 +129,10 @@ impl EffectBarrier {
         self.held.keys().copied().collect()
     }
 
+    pub fn has_waiting(&self) -> bool {
+        !self.held.is_empty()
+    }
+
     pub fn take_held(&mut self, group: RaftGroupId) -> VecDeque<(u64, QueueEffect)> {
         self.held.remove(&group).unwrap_or_default()
     }

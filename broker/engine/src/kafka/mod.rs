@@ -256,7 +256,10 @@ impl Kafka {
     pub(crate) fn flush(&mut self, clients: &mut Clients, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         self.shared.follow(cluster);
         let mut any = self.responder.flush(&mut self.shared, clients, cluster, cx);
-        self.touched.extend(clients.streams.woken_connections());
+        let woken = clients.streams.woken_connections();
+        if !woken.is_empty() {
+            self.touched.extend(woken);
+        }
         loop {
             let (conn, notice) = match clients.connections.raw.next_event() {
                 Some((conn, notice)) => (conn, Some(notice)),

@@ -144,7 +144,9 @@ pub(crate) struct DeadLetters {
 
 impl DeadLetters {
     pub(super) fn end_round(&mut self) {
-        self.due.extend(self.routing.end_round());
+        if !self.routing.is_unused() {
+            self.due.extend(self.routing.end_round());
+        }
     }
 
     /// The past, if letters wait only for the next round.

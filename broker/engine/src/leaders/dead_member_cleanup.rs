@@ -30,6 +30,9 @@ impl Leaders {
     }
 
     pub(crate) fn send_ended_boots(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        if !self.ended_boots.work_queue.has_waiting() {
+            return;
+        }
         self.ended_boots.work_queue.end_finished(cx.now, |group| !self.leaderships.is_proposing(group));
         while let Some(group) = self.ended_boots.work_queue.next(cx.concurrency.size()) {
             if self.send_ended_boots_to(group, cluster, cx) {

@@ -81,7 +81,7 @@ impl Leaders {
     /// Sends the effects that were held back during a backup's barrier, once the effect barrier has opened. The effects
     /// of a group wait until it is proven that this member still leads the group. Returns true if any were sent.
     pub(crate) fn release_held_back(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        if cluster.effect_barrier.waiting().is_empty() || cluster.effect_barrier.is_closed(cx.now) {
+        if !cluster.effect_barrier.has_waiting() || cluster.effect_barrier.is_closed(cx.now) {
             return false;
         }
         let mut any = false;

@@ -73,8 +73,11 @@ impl StreamEnds {
 impl Leaders {
     /// Returns true if anything was sent.
     pub(crate) fn send_stream_ends(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let mut updates = Vec::new();
         let StreamEnds { watched, due } = &mut self.stream_ends;
+        if due.is_empty() {
+            return false;
+        }
+        let mut updates = Vec::new();
         due.retain(|id| {
             let Some(host) = cluster.replicas.hosts().filter(|_| cluster.leaders.leads(id.group)) else {
                 watched.remove(id);

@@ -161,6 +161,9 @@ impl Audit {
     }
 
     pub(crate) fn flush(&mut self, cx: &mut Cx) {
+        if self.finished.is_empty() && self.denials.get_mut().is_empty() {
+            return;
+        }
         self.finished.append(self.denials.get_mut());
         cx.outputs.extend(self.finished.drain(..).map(|record| Output::Audit(Box::new(record))));
     }

@@ -38,6 +38,11 @@ impl RoutingBudget {
         std::mem::take(&mut self.spent).into_keys().filter(|_| self.wants_round)
     }
 
+    /// Whether [`Self::end_round`] would change nothing.
+    pub(super) fn is_unused(&self) -> bool {
+        self.total == 0 && self.spent.is_empty() && !self.wants_round
+    }
+
     pub(super) fn wants_round(&self) -> bool {
         self.wants_round
     }

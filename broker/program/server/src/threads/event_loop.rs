@@ -115,6 +115,8 @@ pub struct Core {
     counting: Vec<oneshot::Sender<()>>,
     clients_read_at: std::time::Instant,
     last_round_took: Duration,
+    /// The member's deadline after the last round. An input that makes something due sooner causes another round.
+    deadline: holdfast_machines::time::Instant,
     log: EventLog,
 }
 
@@ -155,6 +157,7 @@ impl Core {
             counting: Vec::new(),
             clients_read_at: std::time::Instant::now(),
             last_round_took: Duration::ZERO,
+            deadline: Default::default(),
             log: EventLog::default(),
         }
     }
@@ -196,7 +199,8 @@ impl Core {
         if clients_open {
             self.clients_read_at = std::time::Instant::now();
         }
-        let timeout = self.services.clock.until(self.member.next_deadline()).min(ROUND_EVERY);
+        self.deadline = self.member.next_deadline();
+        let timeout = self.services.clock.until(self.deadline).min(ROUND_EVERY);
         let timeout = if clients_open { timeout } else { timeout.min(CLIENTS_READ_EVERY) };
         let long = self
             .long
@@ -220,7 +224,7 @@ impl Core {
         for held in arrivals.drain(..) {
             self.take(held.arrival, now, wall);
         }
-        if now >= self.member.next_deadline() {
+        if now >= self.deadline {
             self.member.tick(now, wall);
         }
         self.member.flush(now);
