@@ -223,6 +223,12 @@ class Holdfast(Broker):
         addresses = {name: member[name] for name in ("amqp", "kafka", "management")} | member.get("listeners", {})
         return {name: int(address.rpartition(":")[2]) for name, address in addresses.items()}
 
+    def rabbitmqctl(self, *words: str) -> "subprocess.CompletedProcess[str]":
+        """Runs it on the first member."""
+        environment = os.environ | {"HOLDFAST_CONFIG": self.members()[0]["config"]}
+        command = ["rabbitmqctl", *words]
+        return subprocess.run(command, executable=RUN.program, env=environment, capture_output=True, text=True, timeout=PATIENCE, check=False)
+
     def ask_admin(self, method: str, path: str, body: Any = None, *, has_certificate: bool = True) -> tuple[int, str]:
         """Returns the status and the text of a response of the admin API."""
         files = json.loads(self.described.read_text())["tls"]

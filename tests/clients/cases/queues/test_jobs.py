@@ -1,9 +1,5 @@
 """Finding, parking, moving and deleting messages by a selector, with `rabbitmqctl` and the API."""
 
-import os
-import subprocess
-import tempfile
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,8 +7,7 @@ import pytest
 from cases.promises.protocols import Amqp, Amqp1, Http, Mqtt, OpenWire, Stomp
 from cases.promises.tenant import PASSWORD
 from cases.queues.case import Case
-from harness import brokers
-from harness.brokers import PATIENCE, until
+from harness.brokers import until
 
 pytestmark = pytest.mark.ci
 
@@ -23,10 +18,7 @@ class Jobs(Case):
         self.tenant.declare("q")
 
     def ctl(self, *words: str, status: int = 0) -> str:
-        program = Path(self.enterContext(tempfile.TemporaryDirectory()), "rabbitmqctl")
-        program.symlink_to(Path(brokers.RUN.program).resolve())
-        environment = os.environ | {"HOLDFAST_CONFIG": self.cluster.members()[0]["config"]}
-        run = subprocess.run([program, "-p", self.tenant.vhost, *words], env=environment, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        run = self.cluster.rabbitmqctl("-p", self.tenant.vhost, *words)
         self.assertEqual(run.returncode, status, run)
         return run.stdout + run.stderr
 

@@ -15,7 +15,7 @@ pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> 
             let done = api.call(Method::POST, &format!("{}/trim", path(stream)), Some(body("before", place)?)).await?;
             format!("Messages removed: {}. Stream {stream} begins at offset {}", done["trimmed"], done["first_offset"])
         }
-        ("trim_consumed", [name]) => trim_consumed::execute(args, api, name).await?,
+        ("trim_consumed", [name]) => return trim_consumed::execute(args, api, name).await,
         ("set_stream_offset", [stream, name, place]) => {
             let done = api.call(Method::PUT, &of_name(stream, name), Some(body("to", place)?)).await?;
             format!("{name} continues at offset {} of stream {stream}", done["offset"])

@@ -5,7 +5,7 @@ use std::ops::Range;
 use futures::StreamExt;
 use lapin::options::{BasicAckOptions, BasicConsumeOptions, BasicQosOptions};
 use lapin::types::{AMQPValue, FieldTable};
-use lapin::{Channel, Consumer};
+use lapin::{Channel, Connection, Consumer};
 use serde_json::{Value, json};
 
 use crate::cluster_fixture::{Cluster, TIMEOUT, eventually};
@@ -35,15 +35,21 @@ async fn consume(channel: &Channel, tag: &str) -> Consumer {
     channel.basic_consume("events".into(), tag.into(), BasicConsumeOptions::default(), arguments).await.unwrap()
 }
 
-/// The stream begins at offset 6.
-async fn only_consumed_messages_are_trimmed(tool: &Ctl, root: &User<'_>) {
+/// The stream begins at offset 6, and `reader` has a consumer without a name that has not come so far.
+async fn only_consumed_messages_are_trimmed(tool: &Ctl<'_>, root: &User<'_>, reader: Connection) {
     let first_offset = format!("{QUEUE}?columns=first_offset");
     tool.says(&["-q", "set_stream_offset", "events", NAME, "8"], "");
+    let needed = format!("A reader still needs all of events: see list_stream_offsets. Its readers are {NAME:?}\n");
+    tool.says(&["trim_consumed", "events", "--execute"], &needed);
+    reader.close(200, "done".into()).await.unwrap();
     let counted = format!(
         "Messages that all readers of events have consumed: at most 2. Its readers are {NAME:?}. Applications that \
          store no offset are not among them. To delete these messages, add --execute\n"
     );
-    tool.says(&["trim_consumed", "events"], &counted);
+    tool.comes_to_say(&["-q", "trim_consumed", "events"], &counted).await;
+    let as_json = format!("{}\n", json!({"executed": false, "messages": 2, "readers": [NAME]}));
+    tool.says(&["trim_consumed", "events", "--formatter", "json"], &as_json);
+    tool.fails(&["trim_consumed", "plain", "--execute"], 70, "nothing was deleted: plain is a queue");
     let removed = format!("Messages removed from events: 2. Its readers are {NAME:?}\n");
     tool.says(&["trim_consumed", "events", "--execute"], &removed);
     comes_to_be(root, &first_offset, json!({"first_offset": 8})).await;
@@ -169,7 +175,7 @@ async fn a_stream_is_watched_reset_and_trimmed_through_any_member() {
     let mut named = consume(&working, NAME).await;
     let (spare, waiting) = channel(&cluster, (leads + 1) % 3).await;
     let _waits = consume(&waiting, NAME).await;
-    let (_reader, reading) = channel(&cluster, leads).await;
+    let (reader, reading) = channel(&cluster, leads).await;
     let _plain = consume(&reading, "plain").await;
     take(&mut named, 0..3).await;
     let names = format!("{STREAM}/consumers?columns=name,offset,lag,active,waiting");
@@ -211,7 +217,7 @@ async fn a_stream_is_watched_reset_and_trimmed_through_any_member() {
     tool.fails(&["trim_stream", "events", "yesterday"], 64, "RFC 3339");
     tool.says(&["-s", "list_streams"], "events\t4\t6\t10\t1\t4\n");
     tool.comes_to_say(&["-s", "list_stream_offsets"], &format!("events\t{NAME}\t6\t4\tfalse\t0\n")).await;
-    only_consumed_messages_are_trimmed(&tool, &root).await;
+    only_consumed_messages_are_trimmed(&tool, &root, reader).await;
     tool.says(&["-q", "delete_stream_offset", "events", NAME], "");
     tool.fails(&["trim_consumed", "events", "--execute"], 70, "no group or named consumer has an offset");
     tool.fails(&["delete_stream_offset", "events", NAME], 70, "no stored offset");
