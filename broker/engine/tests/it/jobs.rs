@@ -47,9 +47,9 @@ fn fill(cluster: &mut Cluster, declaration: Method, count: usize) -> Client {
     fill_with(cluster, declaration, &bodies("", count))
 }
 
-/// [`bodies`] of which a round takes three.
+/// [`bodies`] of which a round takes two.
 fn large_bodies(word: &str, count: usize) -> Vec<String> {
-    bodies(word, count).into_iter().map(|body| body + &" ".repeat(40_000)).collect()
+    bodies(word, count).into_iter().map(|body| body + &" ".repeat(50_000)).collect()
 }
 
 fn fill_with(cluster: &mut Cluster, declaration: Method, bodies: &[String]) -> Client {
@@ -182,7 +182,7 @@ fn whichever_member_dies_in_whichever_step_nothing_is_lost_or_repeated() {
 fn a_round_takes_one_log_entry_in_its_queue_and_one_in_its_target() {
     let entries_of_job = |rounds: usize| {
         let cluster = &mut Cluster::ready(3);
-        fill_with(cluster, plain(), &large_bodies("", 6 * rounds));
+        fill_with(cluster, plain(), &large_bodies("", 4 * rounds));
         let before = cluster.member(0).metrics().raft.last;
         start(cluster, for_bad(JobAction::Park));
         assert_eq!(state_after(cluster, 2), JobState::Done);
