@@ -5,10 +5,13 @@
 //! | `script` | an input as the steps of a conversation |
 //! | `protocols` | for each client protocol: framing, checks of its codec, and seeds |
 //! | `session`, `member` | play a script against one connection, or against a whole member |
+//! | `jobs` | a job in a cluster, for seeds |
 //! | `damage` | an input as changes to sample files |
 //! | `seeds`, `round_trip` | the first inputs; the check that what decodes encodes again |
 
 pub mod damage;
+#[cfg(feature = "engine")]
+pub mod jobs;
 #[cfg(feature = "engine")]
 pub mod member;
 pub mod protocols;

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_engine::{Compression, LeaseMessage, expanded_bytes, observe_lease_messages};
 use holdfast_fuzz::test_cluster::Cluster;
-use holdfast_fuzz::{member, seeds};
+use holdfast_fuzz::{jobs, member, seeds};
 use holdfast_machines::ids::MemberId;
 use holdfast_machines::time::Duration;
 use holdfast_replica::Envelope;
 
 libfuzzer_sys::fuzz_target!(init: seeds::write(traffic), |input: &[u8]| check(Bytes::copy_from_slice(input)));
 
-/// The frames of three members with clients and a restart: one for each first byte and length.
+/// The frames of three members with clients, a job and a restart: one for each first byte and length.
 fn traffic() -> Vec<Bytes> {
     let mut cluster = Cluster::blank(3);
     cluster.sent_frames = Some(Vec::new());
@@ -26,6 +26,7 @@ fn traffic() -> Vec<Bytes> {
     let mut client = cluster.client(0);
     client.declare(&mut cluster, "large");
     client.publish(&mut cluster, "large", &"compressible ".repeat(1000));
+    jobs::play(&mut cluster, |_| {});
     for script in member::kafka_seeds().iter().chain(&member::mixed_seeds()).step_by(4) {
         member::play_in(&mut cluster, script);
     }
