@@ -34,7 +34,7 @@ fn check(input: &[u8]) {
     check_filter(&text, &properties);
     let message = Properties::parse(properties).unwrap_or_default();
     let selects = |text: &str| Selector::parse(text).is_ok_and(|selector| selector.matches(&message, 1));
-    assert!(!(selects(&text) && selects(&format!("NOT ({text}\n)"))), "{text:?} and its negation are both true");
+    assert!(!(selects(&text) && selects(&format!("NOT ({text})"))), "{text:?} and its negation are both true");
     if let Ok(selector) = Selector::parse_erlang(&text) {
         selector.matches(&message, u32::MAX);
     }
@@ -48,5 +48,5 @@ fn check_filter(text: &str, properties: &Bytes) {
         let filter = MessageFilter::new(&Selection { selector: Some(selector), body_text: None });
         filter.is_ok_and(|filter| filter.matches(queued))
     };
-    assert!(!(selects(text.into()) && selects(format!("NOT ({text}\n)"))), "{text:?} and its negation both select");
+    assert!(!(selects(text.into()) && selects(format!("NOT ({text})"))), "{text:?} and its negation both select");
 }
