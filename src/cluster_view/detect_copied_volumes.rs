@@ -22,7 +22,7 @@ pub fn check(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<Bl
     });
     // Beside a certificate of this cluster, another one's CA was put there later, which is no reason to stop brokers.
     let by_ca = || {
-        let secret = observed.secrets.ca.as_ref().filter(|_| certified_cluster(observed).is_none())?;
+        let secret = observed.secrets.ca_secret().filter(|_| certified_cluster(observed).is_none())?;
         let certificate = text(secret, "tls.crt")?;
         Some((format!("Secret {}", names.ca_secret()), certificates::foreign_ca_owner(&certificate, &own)?))
     };

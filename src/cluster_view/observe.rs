@@ -325,7 +325,7 @@ pub struct VolumeFacts {
 pub struct SecretFacts {
     /// See [`ca_name`].
     pub ca_name: String,
-    pub ca: Option<Secret>,
+    pub ca: Option<ca::CaSecret>,
     pub tls: Option<Secret>,
     /// The connection Secret.
     pub user: Option<Secret>,
@@ -622,7 +622,9 @@ async fn read_secrets(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Secret
     for (name, secret) in read {
         ctx.applied.read_secret(&names.namespace, name, secret.as_ref());
     }
-    Ok(SecretFacts { ca_name: ca_name(mqc), ca: ca_data, tls, user, identity, given_user: None })
+    let ca_name = ca_name(mqc);
+    let ca = ca_data.map(|secret| ca::CaSecret::parse(secret, &ca_name));
+    Ok(SecretFacts { ca_name, ca, tls, user, identity, given_user: None })
 }
 
 /// Reads the pods' nodes. The result is empty if the operator may not read nodes.

@@ -100,25 +100,52 @@ impl CaFacts {
     }
 }
 
-impl SecretFacts {
-    /// The private CA, if it can sign.
-    pub fn usable_ca(&self) -> Option<KeyedCertificate> {
-        let (certificate, key) = match self.external_ca_secret() {
-            Some(_) => (MEMBERS_CERTIFICATE, MEMBERS_KEY),
-            None => ("tls.crt", "tls.key"),
-        };
-        let secret = self.ca.as_ref()?;
-        let ca = KeyedCertificate { certificate: text(secret, certificate)?, key: text(secret, key)? };
-        (certificates::is_private_ca(&ca.certificate, &self.ca_name) && ca.is_usable()).then_some(ca)
+/// The Secret `NAME-ca`, and what it holds. A pass asks for that many times, so the certificates are parsed here, once.
+#[derive(Clone, Debug)]
+pub struct CaSecret {
+    secret: Secret,
+    is_external: bool,
+    usable_ca: Option<KeyedCertificate>,
+}
+
+impl CaSecret {
+    /// `ca_name` is the name of the cluster's private CA.
+    pub fn parse(secret: Secret, ca_name: &str) -> Self {
+        let is_external = holds_external_ca(&secret, ca_name);
+        let (certificate, key) = if is_external { (MEMBERS_CERTIFICATE, MEMBERS_KEY) } else { ("tls.crt", "tls.key") };
+        let usable_ca = text(&secret, certificate)
+            .zip(text(&secret, key))
+            .map(|(certificate, key)| KeyedCertificate { certificate, key })
+            .filter(|ca| certificates::is_private_ca(&ca.certificate, ca_name) && ca.is_usable());
+        Self { secret, is_external, usable_ca }
     }
 
-    /// The CA's Secret, if its `tls.crt` is meant to be an external CA: it is another certificate than this cluster's
-    /// private CA, or the private CA has made way for it.
+    pub fn secret(&self) -> &Secret {
+        &self.secret
+    }
+}
+
+/// Is `tls.crt` meant to be an external CA? It is if it is another certificate than this cluster's private CA, or if the
+/// private CA has made way for it.
+fn holds_external_ca(secret: &Secret, ca_name: &str) -> bool {
+    let certificate = String::from_utf8(ascii(file(secret, "tls.crt").unwrap_or_default())).unwrap_or_default();
+    !certificates::is_private_ca(&certificate, ca_name)
+        && (certificates::fingerprint(&certificate).is_some() || file(secret, MEMBERS_KEY).is_some())
+}
+
+impl SecretFacts {
+    pub fn ca_secret(&self) -> Option<&Secret> {
+        self.ca.as_ref().map(CaSecret::secret)
+    }
+
+    /// The private CA, if it can sign.
+    pub fn usable_ca(&self) -> Option<KeyedCertificate> {
+        self.ca.as_ref()?.usable_ca.clone()
+    }
+
+    /// The CA's Secret, if its `tls.crt` is meant to be an external CA.
     pub fn external_ca_secret(&self) -> Option<&Secret> {
-        let secret = self.ca.as_ref()?;
-        let certificate = String::from_utf8(ascii(file(secret, "tls.crt").unwrap_or_default())).ok()?;
-        let is_meant = certificates::fingerprint(&certificate).is_some() || file(secret, MEMBERS_KEY).is_some();
-        (is_meant && !certificates::is_private_ca(&certificate, &self.ca_name)).then_some(secret)
+        self.ca.as_ref().filter(|it| it.is_external).map(CaSecret::secret)
     }
 
     /// The CA that the members trust.
@@ -274,7 +301,7 @@ fn external_expiry(
         Err(_) => return None,
     };
     // cert-manager renews a certificate when a third of its lifetime is left.
-    let is_managed = secrets.ca.as_ref()?.annotations().contains_key(CERT_MANAGER_ANNOTATION);
+    let is_managed = secrets.ca_secret()?.annotations().contains_key(CERT_MANAGER_ANNOTATION);
     let warn_before = if is_managed { WARN_BEFORE.min(lifetime / 4) } else { WARN_BEFORE };
     Some(Expiry {
         at,

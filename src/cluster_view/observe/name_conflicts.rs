@@ -95,10 +95,8 @@ impl ObservedCluster {
             let holds = |key| text(secret, key).zip(trusted.as_ref()).is_some_and(|(it, ca)| is_same_ca(&it, ca));
             controller_of(&secret.metadata).is_none() && (holds("tls.crt") || holds(MEMBERS_CERTIFICATE))
         };
-        let ca = match read.ca {
-            Some(ca) if is_trusted(&ca) => Some(ca),
-            other => own(other),
-        };
+        let ca =
+            read.ca.filter(|ca| is_trusted(ca.secret()) || self.is_own(mqc, "Secret", &ca.secret().metadata, None));
         SecretFacts { ca_name: read.ca_name, ca, tls, user, identity, given_user: read.given_user }
     }
 }

@@ -100,20 +100,20 @@ fn fresh_password() -> String {
 impl Secrets {
     /// The Secrets to apply. They are written only if nobody has changed them since they were read.
     pub fn objects(&self, cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &ClusterPlan) -> Vec<Object> {
-        let read = |object: Object, secret: &Option<Secret>| {
-            object.with_expected_version(secret.as_ref().map(|secret| (&secret.metadata).into()))
+        let read = |object: Object, secret: Option<&Secret>| {
+            object.with_expected_version(secret.map(|secret| (&secret.metadata).into()))
         };
         let there = &observed.secrets;
         let mut objects = Vec::new();
         if let Some(ca) = &self.ca {
-            objects.push(read(ca_secret(cluster, observed, self.renewed_ca.as_ref().unwrap_or(ca)), &there.ca));
+            objects.push(read(ca_secret(cluster, observed, self.renewed_ca.as_ref().unwrap_or(ca)), there.ca_secret()));
             let connection = self.user.as_ref().map(|user| connection(cluster, &self.client_cas, user, ca));
-            objects.extend(connection.map(|connection| read(connection, &there.user)));
+            objects.extend(connection.map(|connection| read(connection, there.user.as_ref())));
             let leaf = self.fresh_leaf.as_ref().map(|leaf| self.leaf(cluster, observed, plan, ca, leaf));
             let leaf = leaf.or_else(|| kept_leaf(cluster, there.tls.as_ref()?));
-            objects.extend(leaf.map(|leaf| read(leaf, &there.tls)));
+            objects.extend(leaf.map(|leaf| read(leaf, there.tls.as_ref())));
         }
-        objects.extend(identity(cluster, &plan.guard).map(|identity| read(identity, &there.identity)));
+        objects.extend(identity(cluster, &plan.guard).map(|identity| read(identity, there.identity.as_ref())));
         objects
     }
 
@@ -142,7 +142,7 @@ impl Secrets {
 fn ca_secret(cluster: &ValidatedCluster, observed: &ObservedCluster, ca: &KeyedCertificate) -> Object {
     let there = &observed.secrets;
     // A Secret's type cannot be changed.
-    let type_ = there.ca.as_ref().and_then(|it| it.type_.as_deref()).unwrap_or("kubernetes.io/tls");
+    let type_ = there.ca_secret().and_then(|it| it.type_.as_deref()).unwrap_or("kubernetes.io/tls");
     let with = |certificate, key| {
         secret(
             cluster,

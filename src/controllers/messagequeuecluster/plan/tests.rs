@@ -6,7 +6,10 @@ use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
 use super::{
-    super::{observe::*, validate},
+    super::{
+        observe::{ca::CaSecret, *},
+        validate,
+    },
     *,
 };
 use crate::{
@@ -147,8 +150,8 @@ fn secrets(mqc: &MessageQueueCluster) -> SecretFacts {
     let pair = CA.get_or_init(|| certificates::new_ca("ns/demo", now()).expect("an authority"));
     let text = |text: &str| json!(ByteString(text.as_bytes().to_vec()));
     let ca = json!({ "tls.crt": text(&pair.certificate), "tls.key": text(&pair.key) });
-    let mut facts =
-        SecretFacts { ca_name: "ns/demo".into(), ca: Some(secret(ca, json!({}))), ..SecretFacts::default() };
+    let ca = Some(CaSecret::parse(secret(ca, json!({})), "ns/demo"));
+    let mut facts = SecretFacts { ca_name: "ns/demo".into(), ca, ..SecretFacts::default() };
     let ca = ObservedCluster { secrets: facts.clone(), ..ObservedCluster::default() };
     facts.tls = Some(secret(
         json!({ "ca.crt": text(&pair.certificate) }),
@@ -281,13 +284,13 @@ fn a_lost_ca_is_replaced_only_when_no_pods_are_left() {
     type Loss = Box<dyn Fn(&mut ObservedCluster)>;
     let table: [(&str, Loss); 3] = [
         ("deleted", Box::new(|o| o.secrets.ca = None)),
-        ("unusable", Box::new(|o| data(&mut o.secrets.ca, "tls.key", "nonsense"))),
+        ("unusable", Box::new(|o| set_in_ca_secret(o, "tls.key", "nonsense"))),
         (
             "another",
             Box::new(move |o| {
                 let other = other();
-                data(&mut o.secrets.ca, "tls.crt", &other.certificate);
-                data(&mut o.secrets.ca, "tls.key", &other.key);
+                set_in_ca_secret(o, "tls.crt", &other.certificate);
+                set_in_ca_secret(o, "tls.key", &other.key);
             }),
         ),
     ];
@@ -303,9 +306,10 @@ fn a_lost_ca_is_replaced_only_when_no_pods_are_left() {
     }
 }
 
-fn data(secret: &mut Option<k8s_openapi::api::core::v1::Secret>, key: &str, value: &str) {
-    let data = secret.as_mut().expect("a Secret").data.get_or_insert_default();
-    data.insert(key.into(), ByteString(value.as_bytes().to_vec()));
+fn set_in_ca_secret(observed: &mut ObservedCluster, key: &str, value: &str) {
+    let mut secret = observed.secrets.ca_secret().expect("a Secret").clone();
+    secret.data.get_or_insert_default().insert(key.into(), ByteString(value.as_bytes().to_vec()));
+    observed.secrets.ca = Some(CaSecret::parse(secret, &observed.secrets.ca_name));
 }
 
 #[test]
