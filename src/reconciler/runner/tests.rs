@@ -1,7 +1,9 @@
 //! The runner with an API server in memory. Time is paused, so a `sleep` takes no time and ends after everything that
 //! is due before it.
+//!
+//! The real kinds are in `tests/operator/all_kinds.rs`. Here they would compile every controller a second time.
 
-use std::{collections::BTreeSet, convert::Infallible, io, sync::Mutex};
+use std::{convert::Infallible, sync::Mutex};
 
 use http::{Method, Request, Response};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -12,11 +14,9 @@ use kube::{
 };
 use serde_json::{Value, json};
 use tokio::{
-    sync::{mpsc, oneshot},
-    task::JoinHandle,
+    sync::mpsc,
     time::{Instant, sleep},
 };
-use tracing::subscriber::DefaultGuard;
 
 use super::*;
 use crate::{
@@ -67,12 +67,7 @@ impl Server {
             let Some(changes) = self.changes.lock().await.recv().await else { return std::future::pending().await };
             (200, changes.iter().map(|change| format!("{change}\n")).collect())
         } else if query.contains("limit=") {
-            let objects = self.objects.lock().expect("objects");
-            let plural = uri.path().rsplit('/').next().expect("a path");
-            let stem = plural.trim_end_matches("ies").trim_end_matches('s');
-            let is_listed =
-                |it: &&Value| it["kind"].as_str().expect("a kind").to_lowercase().trim_end_matches('y') == stem;
-            let items: Vec<&Value> = objects.iter().filter(is_listed).collect();
+            let items = self.objects.lock().expect("objects").clone();
             (200, json!({ "metadata": { "resourceVersion": "1" }, "items": items }).to_string())
         } else if request.method() == Method::POST {
             (201, json!({ "metadata": {} }).to_string())
@@ -82,36 +77,14 @@ impl Server {
     }
 }
 
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl io::Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().expect("the log").write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 struct Operator {
     ctx: Arc<Context>,
     server: Arc<Server>,
     changes: mpsc::UnboundedSender<Vec<Value>>,
-    log: Log,
-    stop: oneshot::Sender<()>,
-    running: JoinHandle<()>,
-    /// Every test has a subscriber, because tracing notes for all threads whether a line is wanted.
-    _subscriber: DefaultGuard,
 }
 
 impl Operator {
-    fn start(objects: Vec<Value>, kinds: fn(Runner) -> Runner) -> Self {
-        let log = Log::default();
-        let writer = log.clone();
-        let format = tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing::Level::WARN);
-        let _subscriber = tracing::subscriber::set_default(format.with_writer(move || writer.clone()).finish());
+    fn start(objects: Vec<Value>) -> Self {
         let (changes, watched) = mpsc::unbounded_channel();
         let server = Arc::new(Server {
             objects: objects.into(),
@@ -146,10 +119,9 @@ impl Operator {
             is_cached: false,
             clock: Box::new(jiff::Timestamp::now),
         });
-        let (stop, stopped) = oneshot::channel();
-        let running =
-            tokio::spawn(kinds(Runner::new(ctx.clone(), Namespaces::listed("shop"), stopped.map(drop))).run());
-        Self { ctx, server, changes, log, stop, running, _subscriber }
+        let runner = Runner::new(ctx.clone(), Namespaces::listed("shop"), std::future::pending());
+        tokio::spawn(runner.with::<ConfigMap>().run());
+        Self { ctx, server, changes }
     }
 
     /// The seconds at which passes have read the object whose path ends like this.
@@ -169,13 +141,10 @@ impl Operator {
         [memory.clusters.len(), memory.failures.len(), applied.len(), recorder.len()]
     }
 
-    fn metric(&self, series: &str) -> Option<usize> {
+    fn failures(&self) -> Option<usize> {
+        let series = "holdfast_operator_reconcile_failures_by_kind_total{kind=\"ConfigMap\"} ";
         let text = self.ctx.telemetry.render().expect("text");
-        text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
-    }
-
-    fn failures_of(&self, kind: &str) -> Option<usize> {
-        self.metric(&format!("holdfast_operator_reconcile_failures_by_kind_total{{kind=\"{kind}\"}}"))
+        text.lines().find_map(|line| line.strip_prefix(series)?.parse().ok())
     }
 }
 
@@ -185,7 +154,7 @@ async fn seconds(seconds: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn pauses_double_up_to_a_limit_and_begin_again_after_a_success() {
-    let operator = Operator::start(vec![config_map("a", json!({}))], Runner::with::<ConfigMap>);
+    let operator = Operator::start(vec![config_map("a", json!({}))]);
     seconds(220).await;
     assert_eq!(operator.passes("/configmaps/a"), [0, 3, 9, 21, 45, 93, 153, 213]);
     operator.change("MODIFIED", &[config_map("a", json!({ "good": "yes" }))]);
@@ -193,13 +162,13 @@ async fn pauses_double_up_to_a_limit_and_begin_again_after_a_success() {
     operator.change("MODIFIED", &[config_map("a", json!({}))]);
     seconds(10).await;
     assert_eq!(operator.passes("/configmaps/a")[8..], [220, 230, 233, 239], "a change does not wait for the pause");
-    assert_eq!(operator.failures_of("ConfigMap"), Some(11));
+    assert_eq!(operator.failures(), Some(11));
 }
 
 #[tokio::test(start_paused = true)]
 async fn any_number_of_objects_is_remembered_and_each_is_forgotten_when_it_is_gone() {
     let objects: Vec<Value> = (0..1200).map(|number| config_map(&format!("o{number}"), json!({}))).collect();
-    let operator = Operator::start(objects.clone(), Runner::with::<ConfigMap>);
+    let operator = Operator::start(objects.clone());
     seconds(31).await;
     assert_eq!(operator.remembered(), [1200; 4]);
     for name in ["/o0", "/o1000", "/o1199"] {
@@ -218,55 +187,4 @@ async fn any_number_of_objects_is_remembered_and_each_is_forgotten_when_it_is_go
     operator.change("ERROR", &[json!({ "kind": "Status", "status": "Failure", "reason": "Expired", "code": 410 })]);
     sleep(FORGET_WITHIN).await;
     assert_eq!(operator.remembered(), [2; 4]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn every_kind_is_watched_and_its_failures_are_logged_counted_and_repeated() {
-    let cluster = json!({ "name": "demo" });
-    let from = json!({ "backup": { "name": "a" } });
-    // The kind, its spec, its plural, and the seconds of its passes.
-    let table: [(&str, Value, &str, &[u64]); 5] = [
-        ("MessageQueueCluster", json!({}), "clusters", &[0, 3, 8, 13, 18, 23, 28]),
-        ("MessageQueueBackup", json!({ "cluster": cluster }), "backups", &[0, 3, 9, 19, 29]),
-        (
-            "MessageQueueBackupSchedule",
-            json!({ "cluster": cluster, "schedule": "@daily" }),
-            "schedules",
-            &[0, 3, 9, 19, 29],
-        ),
-        ("MessageQueueRestore", json!({ "cluster": cluster, "from": from }), "restores", &[0, 3, 9, 21]),
-        ("MessageQueueRecovery", json!({ "cluster": cluster }), "recoveries", &[0, 3, 8, 13, 18, 23, 28]),
-    ];
-    let objects = table.iter().map(|(kind, spec, ..)| {
-        let metadata = json!({ "name": "a", "namespace": "shop", "uid": kind });
-        json!({ "apiVersion": "holdfast.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
-    });
-    let operator = Operator::start(objects.collect(), crate::controllers::all_kinds);
-    assert_eq!(operator.failures_of("MessageQueueRestore"), Some(0), "a series is there before its first failure");
-    seconds(31).await;
-
-    let log = String::from_utf8(operator.log.0.lock().expect("the log").clone()).expect("text");
-    for (kind, _, plural, passes) in &table {
-        let found = operator.passes(&format!("{plural}/a"));
-        // Clusters wait a moment for further changes before each pass.
-        let is_on_time = |(found, due): (&u64, &u64)| (*due..=due + 1).contains(found);
-        assert!(found.len() == passes.len() && found.iter().zip(*passes).all(is_on_time), "{kind}: {found:?}");
-        assert_eq!(operator.failures_of(kind), Some(passes.len()), "{kind}");
-        let span = format!("pass{{kind={kind} namespace=\"shop\" name=\"a\"}}");
-        let lines = log.lines().filter(|line| line.contains(&span) && line.contains("out of order"));
-        assert_eq!(lines.count(), passes.len(), "{kind} in\n{log}");
-    }
-    let all = table.iter().map(|(.., passes)| passes.len()).sum();
-    assert_eq!(operator.metric("holdfast_operator_reconcile_failures_total"), Some(all));
-
-    let requests = operator.server.requests.lock().expect("requests").clone();
-    let by_label = requests.iter().filter(|(uri, _)| uri.contains("watch=true") && uri.contains("labelSelector"));
-    let watched: BTreeSet<&str> =
-        by_label.filter_map(|(uri, _)| uri.split_once("/shop/")?.1.split('?').next()).collect();
-    let expected = "configmaps jobs messagequeuebackups persistentvolumeclaims poddisruptionbudgets pods serviceaccounts services statefulsets";
-    assert_eq!(watched, expected.split(' ').collect());
-
-    drop(operator.stop);
-    let ended = tokio::time::timeout(Duration::from_secs(1), operator.running).await;
-    ended.expect("all controllers end at the shutdown").expect("no panic");
 }
