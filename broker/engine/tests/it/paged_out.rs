@@ -173,10 +173,10 @@ fn the_age_of_an_old_message_is_known_after_all_members_have_restarted() {
         let found = queues(cluster, (leader + 1) % 3, Some("q"));
         found[0].stats.expect("the leader answers").oldest_age_ms
     };
-    cluster.run(Duration::from_secs(3600));
+    cluster.run(Duration::from_secs(300));
     assert_eq!(age(&mut cluster), None, "it must be read from the disk");
     let before = age(&mut cluster).expect("it was read");
-    assert!((3_600_000..3_700_000).contains(&before), "{before}");
+    assert!((300_000..400_000).contains(&before), "{before}");
     cluster.run(Duration::from_secs(100));
     assert!((100_000..101_000).contains(&(age(&mut cluster).expect("it is known") - before)));
     // The age is that of the messages that are left.

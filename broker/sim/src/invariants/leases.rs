@@ -55,10 +55,12 @@ impl Proof {
             let since = |at: &u64| half.iter().filter(|voter| of(voter) >= *at).count() > half.len() / 2;
             half.iter().map(of).filter(since).max().unwrap_or_default()
         };
-        let proven = [&self.voter_sets, &voter_sets]
-            .map(|voter_sets| voter_sets.iter().map(of_majority).min().unwrap_or_default());
-        self.since_us = proven.into_iter().fold(self.since_us, u64::max);
-        self.voter_sets = voter_sets;
+        let proven = |voter_sets: &[Vec<MemberId>]| voter_sets.iter().map(of_majority).min().unwrap_or_default();
+        self.since_us = self.since_us.max(proven(&voter_sets));
+        if voter_sets != self.voter_sets {
+            self.since_us = self.since_us.max(proven(&self.voter_sets));
+            self.voter_sets = voter_sets;
+        }
         self.since_us
     }
 }
