@@ -1,4 +1,4 @@
-"""Fails for a test that no level runs."""
+"""Fails for a test that no level runs, and for an assertion that no build checks."""
 
 import ast
 import json
@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -52,6 +53,16 @@ def test_each_file_with_tests_in_rust_is_in_a_test_binary() -> None:
     roots = [Path(target["src_path"]) for package in packages for target in package["targets"] if target["test"]]
     compiled = {file for root in roots for file in modules(root, root.parent)}
     assert not files_with(r"^ *#\[(tokio::)?test\b", "*.rs") - compiled, "add a `mod` line, or remove `test = false` from Cargo.toml"
+
+
+def test_each_crate_with_debug_assertions_is_compiled_with_them() -> None:
+    def crate_of(file: Path) -> str:
+        manifest = next(folder / "Cargo.toml" for folder in file.parents if (folder / "Cargo.toml").exists())
+        return tomllib.loads(manifest.read_text())["package"]["name"]
+
+    settings = tomllib.loads((ROOT / "Cargo.toml").read_text())["profile"]["dev"]["package"]
+    compiled_with_them = {crate for crate, it in settings.items() if it.get("debug-assertions")}
+    assert set(map(crate_of, files_with("debug_assert", "*.rs"))) == compiled_with_them, "use `invariant!`, or change [profile.dev.package] in Cargo.toml"
 
 
 def test_ignored_tests_in_rust_run(commands: list[str]) -> None:

@@ -11,7 +11,7 @@ use holdfast_machines::ids::{BootId, MessageRef};
 use holdfast_machines::meta::Placement;
 use holdfast_machines::queue::{QueueCommand, QueueEffect, QueueMachine};
 use holdfast_machines::time::{Duration, Instant, Stamp};
-use holdfast_machines::{ApplyMeta, Machine};
+use holdfast_machines::{ApplyMeta, Machine, invariant};
 
 use crate::amqp::routing_headers::detached;
 use crate::cluster::Cluster;
@@ -68,9 +68,8 @@ impl TransientHost {
         self.index += 1;
         self.held_bytes += payload.len();
         self.payloads.insert(self.index, payload.clone());
-        // Every batch was checked when it was added, so this cannot fail.
         let applied = self.machine.apply(&ApplyMeta { index: self.index, term: 1 }, &payload, &mut effects);
-        debug_assert!(applied.is_ok());
+        invariant!(applied.is_ok(), "every batch was checked when it was added");
         effects
     }
 

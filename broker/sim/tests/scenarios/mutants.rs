@@ -16,7 +16,7 @@ use holdfast_sim::seed_runner::{Campaign, find};
 const CAMPAIGN: Campaign = Campaign { first: 1, seeds: 200, threads: 2, min_per_minute: 0 };
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "hundreds of seeds: run it in a release build")]
+#[ignore = "hundreds of seeds: make mutants plays them"]
 fn every_planted_bug_is_found_within_200_seeds() {
     let missed: Vec<String> =
         Mutation::ALL.iter().filter(|bug| find(&CAMPAIGN, **bug).is_none()).map(|bug| bug.name()).collect();
@@ -24,7 +24,7 @@ fn every_planted_bug_is_found_within_200_seeds() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "dozens of runs, each to its end: make mutants plays them")]
+#[ignore = "dozens of runs, each to its end: make mutants plays them"]
 fn a_minimised_failing_run_still_fails_when_replayed() {
     let bug = Mutation::SyncSkipped;
     let failure = find(&CAMPAIGN, bug).expect("a build that never syncs loses something");

@@ -8,6 +8,7 @@ use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use holdfast_machines::codec::Pieces;
+use holdfast_machines::invariant;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Bytes before each payload.
@@ -43,7 +44,7 @@ pub fn framed(payload: Pieces) -> impl Iterator<Item = Bytes> {
 }
 
 fn header(payload: &Pieces) -> Bytes {
-    debug_assert!(payload.len() <= MAX_PAYLOAD_BYTES);
+    invariant!(payload.len() <= MAX_PAYLOAD_BYTES, "the caller has checked the length of a frame");
     let length = payload.len() as u32;
     let mut out = BytesMut::with_capacity(HEADER_BYTES);
     out.put_u32(length);
