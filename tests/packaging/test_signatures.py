@@ -131,6 +131,18 @@ def test_an_unsigned_image_is_rejected(site: Site) -> None:
     assert done.returncode and "no signatures found" in done.stderr, done.stderr
 
 
+def test_a_tag_that_was_moved_to_another_signed_image_is_rejected(site: Site, downloads: Path) -> None:
+    def copy(source: str, target: str) -> None:
+        images = " ".join(f"docker://{REGISTRY}/broker:{tag}" for tag in [source, target])
+        site.run(f"skopeo copy --all --preserve-digests --src-tls-verify=false --dest-tls-verify=false {images}")
+
+    copy(VERSION, "genuine")
+    copy(f"{VERSION}-compose", VERSION)
+    done = verify(site, downloads)
+    copy("genuine", VERSION)
+    assert done.returncode and "annotation" in done.stderr, done.stderr
+
+
 def test_nothing_is_pushed_with_a_wrong_password(site: Site) -> None:
     def writes() -> int:
         return (site.folder / "registry.log").read_text().count('"PUT ')
