@@ -24,7 +24,8 @@ class Measurement:
     def figures(self, folder: Path) -> dict[str, Figure]:
         """`folder` has the command's output and reports."""
         if self.suite:
-            reported = json.loads((folder / f"bench-{self.suite}.json").read_text())["figures"]
+            report = folder / f"bench-{self.suite}.json"
+            reported = json.loads(report.read_text())["figures"] if report.exists() else []
             names = [it["what"] for it in reported]
             return {it["what"]: Figure.of(it["value"], it["samples"]) for it in reported if names.count(it["what"]) == 1}
         output = (folder / "log").read_text(errors="replace")

@@ -58,7 +58,7 @@ class Result:
 
     def __getitem__(self, name: str) -> Figure:
         if name not in self.figures:
-            raise QuotingError(f"`{self.command}` gave no figure {name!r}, or several. It gave: {'; '.join(self.figures)}")
+            raise QuotingError(f"`{self.command}` gave no figure {name!r}, or several. It gave: {'; '.join(self.figures)}. Repeat it with --measure, or correct {TEMPLATES.name}.")
         self.quoted.add(name)
         return self.figures[name]
 

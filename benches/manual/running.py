@@ -67,7 +67,10 @@ def is_done(measurement: Measurement, folder: Path) -> bool:
 
 
 def measure(measurement: Measurement, folder: Path, variables: list[str]) -> bool:
-    """Runs the command with these variables for make. Returns whether it has succeeded."""
+    """Runs the command with these variables for make. Returns whether it has succeeded, and given figures."""
+    # An earlier report would be taken for this one.
+    for report in REPORTS.glob(f"bench-{measurement.suite}.*"):
+        report.unlink()
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     # The variables of `make figures` are not meant for its commands.
@@ -82,8 +85,13 @@ def measure(measurement: Measurement, folder: Path, variables: list[str]) -> boo
         finally:
             if measurement.clean_up:
                 succeeds(shlex.split(measurement.clean_up))
-    if has_succeeded:
-        for report in REPORTS.glob(f"bench-{measurement.suite}.*"):
-            shutil.copy(report, folder)
-        (folder / "done").write_text(measurement.command)
-    return has_succeeded
+    if not has_succeeded:
+        return False
+    for report in REPORTS.glob(f"bench-{measurement.suite}.*"):
+        shutil.copy(report, folder)
+    if not measurement.figures(folder):
+        with (folder / "log").open("a") as log:
+            print("The command has succeeded, but gave no figure.", file=log)
+        return False
+    (folder / "done").write_text(measurement.command)
+    return True

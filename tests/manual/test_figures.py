@@ -63,6 +63,12 @@ def test_only_a_command_that_has_succeeded_is_left_out(tmp_path: Path) -> None:
     assert (tmp_path / "cleaned").exists()
 
 
+@pytest.mark.parametrize("silent", [Measurement("true", {"memory": r"MiB (\d+)"}), Measurement("true", suite="none")], ids=["output", "report"])
+def test_a_command_that_gives_no_figure_is_repeated(silent: Measurement, tmp_path: Path) -> None:
+    assert not running.measure(silent, tmp_path, []) and not running.is_done(silent, tmp_path)
+    assert "gave no figure" in (tmp_path / "log").read_text()
+
+
 @pytest.mark.parametrize(
     ("program", "problem"),
     [("no-such-file", "cannot run"), (__file__, "cannot run"), (sys.executable, "is not a Holdfast broker")],
