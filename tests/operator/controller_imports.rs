@@ -14,11 +14,9 @@ const LAYERS: [&str; 8] =
     ["controllers", "backup_recovery", "cluster_view", "pods", "secrets", "resources", "reconciler", "formats"];
 
 /// The files that use a higher layer all the same.
-const UPWARD: [(&str, &str); 2] = [
+const UPWARD: [(&str, &str); 1] = [
     // The context stores what `observe` remembers between passes, in types whose fields are private to it.
     ("reconciler/reconcile_state.rs", "cluster_view"),
-    // The runner is also tested with the real controllers.
-    ("reconciler/runner/tests.rs", "controllers"),
 ];
 
 /// Who uses which kind's module all the same.
