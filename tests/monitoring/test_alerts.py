@@ -51,6 +51,19 @@ def test_the_alerts_and_the_dashboard() -> None:
     assert not complaints, "\n".join(complaints)
 
 
+def test_the_dashboard_lists_each_finding_once_and_ranks_warnings_above_notices(tmp_path: Path) -> None:
+    dashboard = json.loads((ROOT / "charts/holdfast/monitoring/dashboard.json").read_text())
+    [query] = [it for it in strings(dashboard, {"expr"}) if "holdfast_finding" in it]
+    warning, notice = (f'kind="k", severity="{it}", type="queue", vhost="/", name="q", next_step="do it"' for it in ["warning", "notice"])
+    reported = [("orders", 0, warning), ("orders", 1, warning), ("orders", 1, notice), ("other", 0, warning.replace('"q"', '"r"'))]
+    series = [f'holdfast_finding{{namespace="shop", messagequeuecluster="{cluster}", pod="{pod}", {labels}}}' for cluster, pod, labels in reported]
+    shown = [{"labels": f"{{{warning}}}", "value": 2}, {"labels": f"{{{notice}}}", "value": 1}]
+    check = {"expr": query.replace("$namespace", "shop").replace("$cluster", "orders"), "eval_time": "0s", "exp_samples": shown}
+    test = {"interval": "30s", "input_series": [{"series": it, "values": "1"} for it in series], "promql_expr_test": [check]}
+    (tmp_path / "panel.json").write_text(json.dumps({"tests": [test]}))
+    run(str(CACHE / "prometheus/usr/bin/promtool"), "test", "rules", str(tmp_path / "panel.json"))
+
+
 def run(*command: str) -> str:
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     if done.returncode != 0:

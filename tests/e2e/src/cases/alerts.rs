@@ -24,10 +24,10 @@ const VALUES: &str = "monitoring:
 const SELECTED: &str = "release=kube-prometheus-stack";
 /// Time limit for one step. Each takes seconds, unless something is wrong.
 const STEP: Duration = Duration::from_secs(60);
-/// Panels with these series may be empty: the cluster has no backup schedule, archive, standby or consumer group.
-/// `tests/monitoring/test_incidents.py` checks the panels of the last three.
-const MAY_BE_EMPTY: [&str; 4] =
-    ["holdfast_backup_", "holdfast_archive_", "holdfast_standby_", "holdfast_top_consumer_lag_"];
+/// Panels with these series may be empty: the cluster has no backup schedule, archive, standby, consumer group or
+/// finding. `tests/monitoring` checks the panels of the last four.
+const MAY_BE_EMPTY: [&str; 5] =
+    ["holdfast_backup_", "holdfast_archive_", "holdfast_standby_", "holdfast_top_consumer_lag_", "holdfast_finding"];
 /// Whether this alert fires depends on the disk of the machine.
 const DEPENDS_ON_THE_DISK: &str = "HoldfastSlowJournalSyncs";
 /// The value that Grafana gives to `$__rate_interval` while the dashboard shows a few hours.
