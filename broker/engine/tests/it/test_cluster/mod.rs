@@ -564,7 +564,14 @@ impl Cluster {
                     running.member.tick(now, wall_ms);
                 }
             }
-            self.settle();
+            // A tick ends with a round. Most have no output, and then another round would find nothing to do.
+            let mut is_busy = self.stops_in_round.is_some() || !self.inputs.is_empty();
+            if !is_busy {
+                (0..self.members.len()).for_each(|at| is_busy |= self.speak(at));
+            }
+            if is_busy {
+                self.settle();
+            }
         }
     }
 
