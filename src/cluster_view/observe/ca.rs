@@ -100,7 +100,7 @@ impl CaFacts {
     }
 }
 
-/// The Secret `NAME-ca`, and what it holds. A pass asks for that many times, so the certificates are parsed here, once.
+/// The Secret `NAME-ca`, and what it holds. It is parsed once, because a pass needs the result many times.
 #[derive(Clone, Debug)]
 pub struct CaSecret {
     secret: Secret,
@@ -125,8 +125,8 @@ impl CaSecret {
     }
 }
 
-/// Is `tls.crt` meant to be an external CA? It is if it is another certificate than this cluster's private CA, or if the
-/// private CA has made way for it.
+/// Is `tls.crt` meant to be an external CA? Yes if it holds a certificate other than this cluster's private CA, or if the
+/// private CA has moved to `members.crt` and `members.key`.
 fn holds_external_ca(secret: &Secret, ca_name: &str) -> bool {
     let certificate = String::from_utf8(ascii(file(secret, "tls.crt").unwrap_or_default())).unwrap_or_default();
     !certificates::is_private_ca(&certificate, ca_name)

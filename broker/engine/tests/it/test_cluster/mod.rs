@@ -564,7 +564,7 @@ impl Cluster {
                     running.member.tick(now, wall_ms);
                 }
             }
-            // A tick ends with a round. Most have no output, and then another round would find nothing to do.
+            // Each tick ends with a round, so a further round is needed only if there was input or output.
             let mut is_busy = self.stops_in_round.is_some() || !self.inputs.is_empty();
             if !is_busy {
                 (0..self.members.len()).for_each(|at| is_busy |= self.speak(at));
