@@ -19,6 +19,7 @@ use crate::fatal_error::{ExitKind, Failure};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::journal_pause::{JournalPause, PauseError, WorkPause};
 use crate::storage::wait_for_space::SpaceWait;
+use crate::threads::STACK_BYTES;
 use crate::threads::event_loop_inbox::{Arrival, Lane};
 
 /// Maximum number of batches and bytes in one write.
@@ -170,7 +171,7 @@ pub fn start<F: HoldingFileSystem>(
     let tasks = MaintenanceThread::start(queue.clone())?;
     let pause = JournalPause::default();
     let handle = JournalHandle { queue: queue.clone(), metrics: metrics.clone(), pause: pause.clone() };
-    let thread = std::thread::Builder::new().name("journal".into()).stack_size(512 << 10).spawn(move || {
+    let thread = std::thread::Builder::new().name("journal".into()).stack_size(STACK_BYTES).spawn(move || {
         let now = Instant::now();
         let (granted_at, scrub_at) = (now, now + scrub_interval.min(FIRST_SCRUB));
         let mut writer = Writer {
@@ -211,7 +212,7 @@ impl<F: FileSystem> MaintenanceThread<F> {
     fn start(wake: Sender<Work>) -> std::io::Result<Self> {
         let (todo, tasks) = channel::<MaintenanceTask<F>>();
         let (outcomes, done) = channel();
-        std::thread::Builder::new().name("journal-chores".into()).stack_size(512 << 10).spawn(move || {
+        std::thread::Builder::new().name("journal-chores".into()).stack_size(STACK_BYTES).spawn(move || {
             for task in tasks {
                 if outcomes.send(task.run()).is_err() || wake.send(Work::TaskDone).is_err() {
                     return;

@@ -11,3 +11,7 @@ pub(crate) mod raft_worker_pool;
 pub mod runtimes;
 mod scheduling_policy;
 pub(crate) mod snapshot_encoder;
+
+/// The stack of a thread that runs tasks or writes the journal. An unoptimised build needs over 512 KiB for a login
+/// through HTTP. Only the pages in use cost memory, as long as the stack is smaller than a huge page.
+pub(crate) const STACK_BYTES: usize = 1536 << 10;

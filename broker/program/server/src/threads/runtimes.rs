@@ -9,6 +9,8 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
+use super::STACK_BYTES;
+
 /// Threads of the runtime for HTTP.
 const THREADS: usize = 2;
 
@@ -35,7 +37,7 @@ impl Runtimes {
             Builder::new_multi_thread()
                 .worker_threads(threads)
                 .max_blocking_threads(4)
-                .thread_stack_size(512 << 10)
+                .thread_stack_size(STACK_BYTES)
                 .thread_name(name)
                 .enable_all()
                 .build()
