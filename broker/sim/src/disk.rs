@@ -240,7 +240,7 @@ impl Inode {
             return;
         }
         if self.durable.len() < end {
-            self.durable.resize(end, 0);
+            resize(&mut self.durable, end);
         }
         self.durable[start..end].copy_from_slice(&self.bytes[start..end]);
     }
@@ -251,7 +251,7 @@ impl Inode {
         for sector in dirty.into_keys() {
             self.persist(sector);
         }
-        self.durable.resize(self.bytes.len(), 0);
+        resize(&mut self.durable, self.bytes.len());
     }
 
     fn mark(&mut self, start: usize, end: usize) {
@@ -259,6 +259,12 @@ impl Inode {
             self.dirty.insert(sector, ());
         }
     }
+}
+
+/// Cuts the bytes or appends zeros. In a test build, `Vec::resize` writes one byte at a time.
+fn resize(bytes: &mut Vec<u8>, len: usize) {
+    bytes.truncate(len);
+    bytes.extend_from_slice(&vec![0; len - bytes.len()]);
 }
 
 fn apply(names: &mut BTreeMap<String, u64>, change: &NameChange) {
@@ -431,7 +437,7 @@ impl StoredFile for SimFile {
         let inode = state.inode(self.inode)?;
         inode.last_write = offset;
         if inode.bytes.len() < end {
-            inode.bytes.resize(end, 0);
+            resize(&mut inode.bytes, end);
         }
         inode.bytes[start..end].copy_from_slice(data);
         inode.mark(start, end);
@@ -488,7 +494,7 @@ impl StoredFile for SimFile {
         state.ensure_space(grows_by)?;
         let inode = state.inode(self.inode)?;
         let (old, new) = (inode.bytes.len(), size_bytes as usize);
-        inode.bytes.resize(new, 0);
+        resize(&mut inode.bytes, new);
         inode.mark(old.min(new), old.max(new));
         // If the file grows again, its new end is in other blocks, which can be read.
         inode.unreadable.retain(|sector, ()| *sector < new.div_ceil(SECTOR_BYTES));
