@@ -1,10 +1,25 @@
 //! `holdfast-e2e demo` and `holdfast-e2e cases`. Both use the API server of `KUBECONFIG`. The Makefile sets that to the
 //! project's own local cluster, unless another one is given.
 
+mod brokers;
+mod cases;
+mod clock;
+mod demo;
+mod failover;
+mod install;
+mod neighbour;
+mod plugin;
+mod port_forward;
+mod prometheus;
+mod prometheus_operator;
+mod s3;
+
 use clap::{Parser, Subcommand};
-use holdfast_e2e::cases::{CASES, named, run_cases};
-use holdfast_e2e::demo::{api_server_answers, run_demo};
-use holdfast_e2e::install::{Images, Previous};
+use holdfast_e2e::{kubernetes, ledger, pika, producers_and_consumers, report};
+
+use crate::cases::{CASES, named, run_cases};
+use crate::demo::{api_server_answers, run_demo};
+use crate::install::{Images, Previous};
 
 #[derive(Parser)]
 #[command(about = "The demo and the end-to-end cases of Holdfast")]
