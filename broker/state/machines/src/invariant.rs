@@ -1,8 +1,8 @@
 //! Assertion macros that panic in debug builds, but only report the failure in production:
 //! [`invariant!`](crate::invariant!) and [`impossible!`](crate::impossible!).
 //!
-//! A panic in a replicated machine would hit every replica, and again at each replay. So a violation panics only with
-//! debug assertions. A release build logs and counts it, and continues with the code after the macro.
+//! A panic in a replicated machine would hit every replica, and again at each replay. So a violation panics only in a
+//! test build. A release build logs and counts it, and continues with the code after the macro.
 //!
 //! Assert only what a bug alone can break. Bad input, a damaged disk and a late message are errors to handle.
 
@@ -10,6 +10,8 @@ use std::cell::Cell;
 use std::fmt;
 use std::panic::Location;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use holdfast_amqp_codec::IS_TEST_BUILD;
 
 use crate::ids::{QueueId, RaftGroupId};
 
@@ -89,7 +91,7 @@ pub fn take_violation() -> Option<Violation> {
 pub fn violated(text: &'static str) {
     let violation = Violation { text, at: Location::caller() };
     record(violation);
-    if cfg!(debug_assertions) {
+    if IS_TEST_BUILD {
         panic!("{violation}");
     }
 }
@@ -117,8 +119,8 @@ mod tests {
         let check = |messages: u32| invariant!(messages > 0, "there is a message");
         check(1);
         assert!(take_violation().is_none());
-        assert_eq!(catch_unwind(|| check(0)).is_err(), cfg!(debug_assertions));
-        assert_eq!(catch_unwind(|| impossible!("a later one")).is_err(), cfg!(debug_assertions));
+        assert_eq!(catch_unwind(|| check(0)).is_err(), IS_TEST_BUILD);
+        assert_eq!(catch_unwind(|| impossible!("a later one")).is_err(), IS_TEST_BUILD);
         let first = take_violation().expect("two were recorded");
         assert_eq!((first.text, violations()), ("there is a message", 2));
 
