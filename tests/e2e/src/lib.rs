@@ -1,5 +1,5 @@
-//! What the end-to-end cases share with the drills and the tests of real processes: the ledger, the clients that record
-//! in it, and running other programs. The cases are in the binary, so that those tests need not compile them.
+//! Code that the end-to-end cases share with the drills and the tests of real processes. The cases themselves are in
+//! the binary, so that those tests need not compile them.
 
 pub mod kubernetes;
 pub mod pika;

@@ -38,5 +38,6 @@ pub const ORIGIN_HEADER: &str = "x-holdfast-origin";
 /// The header for a message's group id, in protocols that have no field for it.
 pub const JMS_GROUP_HEADER: &str = "JMSXGroupID";
 
-/// Whether this crate has debug assertions. It tells the large crates above it, which compile faster without them.
+/// True in test builds. Larger crates use this instead of `cfg!(debug_assertions)`, because their debug assertions are
+/// turned off to save compile time.
 pub const IS_TEST_BUILD: bool = cfg!(debug_assertions);
