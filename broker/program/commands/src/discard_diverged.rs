@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster_client::RETRY_EVERY;
 use crate::pre_stop::local_client;
+use crate::printing::say;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -20,7 +21,7 @@ pub async fn discard_diverged(config: &Config) -> Result<(), Failure> {
         Failure::new(ExitKind::Temporary, problem, "check that the member runs, and try again")
     };
     let Some(diverged) = client.request(calls::GetHealth {}, TIMEOUT).await.map_err(failed)?.diverged else {
-        println!("{name} has no diverged replicas");
+        say!("{name} has no diverged replicas");
         return Ok(());
     };
     let until = Instant::now() + TIMEOUT;
@@ -32,6 +33,6 @@ pub async fn discard_diverged(config: &Config) -> Result<(), Failure> {
         // The other members may be starting, or electing a leader.
         sleep(RETRY_EVERY).await;
     }
-    println!("{name} discards its replicas of {diverged}, and gets new ones from the other members");
+    say!("{name} discards its replicas of {diverged}, and gets new ones from the other members");
     Ok(())
 }

@@ -16,6 +16,8 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::storage::data_dir::DataDir;
 use serde_json::{Value, json};
 
+use crate::printing::{self, say};
+
 /// The subcommands of `journal`.
 #[derive(Debug, Subcommand)]
 pub enum JournalCommand {
@@ -68,8 +70,8 @@ pub fn journal(command: &JournalCommand) -> Result<bool, Failure> {
     };
     let found = inspect(&args.dir, depth)?;
     match args.json {
-        true => println!("{:#}", as_json(&args.dir, &found)),
-        false => print!("{}", as_text(&args.dir, &found)),
+        true => say!("{:#}", as_json(&args.dir, &found)),
+        false => printing::print(as_text(&args.dir, &found)),
     }
     Ok(depth == InspectionDepth::AsAtStart || !found.is_damaged())
 }

@@ -4,6 +4,9 @@
 //! relatives, `migrate`, `convert-mosquitto`, `pre-stop`, `dev` and `single`. They reach a running member only through
 //! its HTTP APIs.
 
+// These macros panic when a write fails. Use `printing`.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 pub mod archive;
 pub mod backup;
 mod cluster_client;
@@ -16,6 +19,7 @@ pub mod migrate;
 pub mod mosquitto;
 mod offset_gap_option;
 pub mod pre_stop;
+pub mod printing;
 pub mod rabbitmqctl;
 pub mod recovery;
 pub mod reload;

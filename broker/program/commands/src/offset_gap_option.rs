@@ -3,6 +3,8 @@
 use clap::Args;
 use holdfast_admin::OffsetGap;
 
+use crate::printing::note;
+
 #[derive(Clone, Copy, Debug, Args)]
 pub struct OffsetGapArgs {
     /// Skip exactly this many offsets before the next record of each stream and topic; 0 leaves no gap. Running readers
@@ -18,6 +20,6 @@ impl OffsetGapArgs {
 
     /// The chosen gap. Prints its warning.
     pub fn with_warning(self) -> Option<OffsetGap> {
-        self.offset_gap.inspect(|gap| eprintln!("warning: {}", gap.warning()))
+        self.offset_gap.inspect(|gap| note!("warning: {}", gap.warning()))
     }
 }

@@ -11,6 +11,8 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::network::listen::local_address;
 use holdfast_server::security::tls::Certificates;
 
+use crate::printing::say;
+
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// When a pod is deleted, Kubernetes runs this command, and at the same time removes the pod from its Services. Until
@@ -24,7 +26,7 @@ pub async fn pre_stop(config: &Config, timeout: Duration, serve_for: Duration) -
         }
         // This is no failure: a queue may have one replica, or all members may stop together.
         if !transfer_leaders(config, timeout).await? {
-            println!("some leaderships remain, since no other member has taken them over");
+            say!("some leaderships remain, since no other member has taken them over");
         }
         Ok(())
     };

@@ -7,6 +7,7 @@ use holdfast_server::config::Config;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
 use crate::pre_stop::local_client;
+use crate::printing::say;
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -27,18 +28,18 @@ pub async fn reload(config: &Config) -> Result<bool, Failure> {
     let Reloaded { applied, restart_required, capped } =
         local_client(config)?.request(calls::Reload {}, TIMEOUT).await.map_err(failed)?;
     if !applied.is_empty() {
-        println!("{name}: applied {}", applied.join(", "));
+        say!("{name}: applied {}", applied.join(", "));
     } else if capped.is_empty() {
-        println!(
+        say!(
             "{name}: no live setting has changed in the file that the member was started with (environment variables, \
              such as RUST_LOG, override their keys)"
         );
     }
     for CappedSetting { key, in_effect, reason } in capped {
-        println!("{name}: {key} is capped at {in_effect}, since {reason}");
+        say!("{name}: {key} is capped at {in_effect}, since {reason}");
     }
     if !restart_required.is_empty() {
-        println!("{name}: restart the member to apply {}", restart_required.join(", "));
+        say!("{name}: restart the member to apply {}", restart_required.join(", "));
     }
     Ok(restart_required.is_empty())
 }

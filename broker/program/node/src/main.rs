@@ -2,7 +2,7 @@
 
 mod allocator;
 
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use holdfast_commands::inspect_journal::{self, JournalCommand};
 use holdfast_commands::migrate::{self, MigrateArgs};
 use holdfast_commands::rabbitmqctl::{self, Tool};
 use holdfast_commands::recovery::cluster::{self, RecoverCommand};
-use holdfast_commands::{dev, discard_diverged, kafka_tools, mosquitto, pre_stop, reload, single_node};
+use holdfast_commands::{dev, discard_diverged, kafka_tools, mosquitto, pre_stop, printing, reload, single_node};
 use holdfast_server::config::Config;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_server::monitoring::{logging, lossy_stderr_writer};
@@ -128,6 +128,15 @@ impl ConfigArgs {
 fn main() -> ExitCode {
     allocator::configure();
     fd_budget::raise_limit();
+    let code = run_as_called();
+    let lost_output = printing::check().err().map(report);
+    lossy_stderr_writer::flush();
+    // The command's own failure says more.
+    if code == ExitCode::SUCCESS { lost_output.unwrap_or(code) } else { code }
+}
+
+/// Under other names, this program is one of RabbitMQ's or Kafka's tools.
+fn run_as_called() -> ExitCode {
     let called = std::env::args_os().next().map(PathBuf::from).unwrap_or_default();
     if let Some(tool) = called.file_name().and_then(|name| Tool::named(name.to_str()?)) {
         return rabbitmqs(tool);
@@ -139,12 +148,12 @@ fn main() -> ExitCode {
     if called.ends_with(SERVER) {
         words.insert(1, SERVER.into());
     }
-    let code = carry_out(Cli::parse_from(words).command).unwrap_or_else(|failure| {
-        lossy_stderr_writer::write(format!("holdfast-broker: {failure}\n").as_bytes());
-        ExitCode::from(failure.kind.code())
-    });
-    lossy_stderr_writer::flush();
-    code
+    carry_out(Cli::parse_from(words).command).unwrap_or_else(report)
+}
+
+fn report(failure: Failure) -> ExitCode {
+    lossy_stderr_writer::write(format!("holdfast-broker: {failure}\n").as_bytes());
+    ExitCode::from(failure.kind.code())
 }
 
 /// For the commands that can also work on another machine.
@@ -160,7 +169,7 @@ fn rabbitmqs(tool: Tool) -> ExitCode {
     match small_runtime().map(|runtime| runtime.block_on(rabbitmqctl::run(tool, &asked, &member_config))) {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
-            eprintln!("Error: {failure}");
+            lossy_stderr_writer::write(format!("Error: {failure}\n").as_bytes());
             ExitCode::from(failure.kind.code())
         }
     }
@@ -168,9 +177,8 @@ fn rabbitmqs(tool: Tool) -> ExitCode {
 
 fn carry_out(command: Command) -> Result<ExitCode, Failure> {
     if matches!(command, Command::Dev(_)) && !cfg!(feature = "jemalloc") {
-        let _ = writeln!(
-            std::io::stdout(),
-            "This is a development build, not for benchmarks or production. `make build` makes a release build."
+        printing::print(
+            "This is a development build, not for benchmarks or production. `make build` makes a release build.\n",
         );
     }
     let done = match command {
@@ -217,7 +225,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
             return mosquitto::convert(&args).map(|is_exact| ExitCode::from(u8::from(!is_exact)));
         }
         Command::Version => {
-            println!("holdfast-broker {}", env!("CARGO_PKG_VERSION"));
+            printing::print(concat!("holdfast-broker ", env!("CARGO_PKG_VERSION"), "\n"));
             Ok(())
         }
         Command::HashPassword => hash_password(),
@@ -246,6 +254,7 @@ fn hash_password() -> Result<(), Failure> {
     if password.is_empty() {
         return Err(problem("the password is empty".into()));
     }
-    println!("{}", passwords::hash(password.as_bytes()).map_err(|error| problem(error.to_string()))?);
+    let hash = passwords::hash(password.as_bytes()).map_err(|error| problem(error.to_string()))?;
+    printing::print(format_args!("{hash}\n"));
     Ok(())
 }

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{queues_text, reported_point_text};
 use crate::cluster_client::ClusterArgs;
+use crate::printing::{note, say};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -57,25 +58,21 @@ pub async fn backup(args: &BackupArgs) -> Result<(), Failure> {
     let (name, body) = (&args.name, ArchiveBackupRequest { allow_partial: args.allow_partial });
     let kept = members.call(|| calls::GetArchive {}).await?.backups;
     if kept.iter().any(|backup| backup.name == *name && backup.point.is_some()) {
-        eprintln!("backup {name:?} exists already, and stays as it is; for a new one, release it or use another name");
+        note!("backup {name:?} exists already, and stays as it is; for a new one, release it or use another name");
     }
     let (mut since, mut waits_for) = (Instant::now(), None);
     loop {
         let backup = members.call(|| calls::PutArchiveBackup { name: name.clone(), body: body.clone() }).await?;
         if backup.point.is_some() {
-            println!(
-                "backup {name:?} is in the archive: {}, {} bytes",
-                reported_point_text(backup.point),
-                backup.bytes
-            );
+            say!("backup {name:?} is in the archive: {}, {} bytes", reported_point_text(backup.point), backup.bytes);
             if backup.queues_behind.count > 0 {
-                println!("queues that are behind: {}", queues_text(&backup.queues_behind));
+                say!("queues that are behind: {}", queues_text(&backup.queues_behind));
             }
             return Ok(());
         }
         if backup.waits_for != waits_for {
             (since, waits_for) = (Instant::now(), backup.waits_for);
-            waits_for.iter().for_each(|what| eprintln!("waiting for {what}"));
+            waits_for.iter().for_each(|what| note!("waiting for {what}"));
         }
         if since.elapsed() >= members.attempts.timeout {
             let problem = format!("backup {name:?} still waits for {}", waits_for.as_deref().unwrap_or("its point"));
@@ -94,8 +91,8 @@ pub async fn release(args: &ReleaseArgs) -> Result<(), Failure> {
     let was_kept = members.call(|| calls::GetArchive {}).await?.backups.iter().any(|backup| backup.name == *name);
     members.call(|| calls::ReleaseArchiveBackup { name: name.clone() }).await?;
     match was_kept {
-        true => println!("backup {name:?} is released: retention removes what nothing else needs"),
-        false => println!("the archive keeps no backup {name:?}"),
+        true => say!("backup {name:?} is released: retention removes what nothing else needs"),
+        false => say!("the archive keeps no backup {name:?}"),
     }
     Ok(())
 }
@@ -114,10 +111,8 @@ pub async fn hand_over(args: &HandOverArgs) -> Result<(), Failure> {
         let ours = status.hand_over.filter(|it| id.as_ref().is_none_or(|id| it.id == *id));
         match (&ours, args.take_back) {
             (Some(HandOver { stage: HandedOver, .. }), false) => {
-                println!("handed over at {}; clients are refused", reported_point_text(status.last_point));
-                println!(
-                    "continue with `standby promote` at the standby, or undo it with `archive hand-over --take-back`"
-                );
+                say!("handed over at {}; clients are refused", reported_point_text(status.last_point));
+                say!("continue with `standby promote` at the standby, or undo it with `archive hand-over --take-back`");
                 return Ok(());
             }
             (Some(HandOver { stage: GivenUp | TakenBack, message, .. }), false) => {
@@ -126,7 +121,7 @@ pub async fn hand_over(args: &HandOverArgs) -> Result<(), Failure> {
                 return Err(Failure::new(ExitKind::Temporary, problem, "check that the archive is healthy, and retry"));
             }
             (None | Some(HandOver { stage: GivenUp | TakenBack, .. }), true) if status.superseded.is_none() => {
-                println!("the cluster serves clients");
+                say!("the cluster serves clients");
                 return Ok(());
             }
             _ => refuse_superseded(status.superseded)?,

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::options::{StoreArgs, TIMEOUT, ends_early, failure};
 use super::{point_text, print};
 use crate::backup::restore::Format;
+use crate::printing::say;
 
 /// Arguments of both commands.
 #[derive(Debug, Args)]
@@ -37,13 +38,9 @@ pub fn verify(args: &ListArgs) -> Result<(), Failure> {
     found.problems.extend(damage);
     let problems: Vec<String> = found.problems.iter().map(ToString::to_string).collect();
     match args.output {
-        Format::Json => println!("{:#}", json!({ "pages": found.pages, "bytes": found.bytes, "problems": problems })),
+        Format::Json => say!("{:#}", json!({ "pages": found.pages, "bytes": found.bytes, "problems": problems })),
         Format::Text if problems.is_empty() => {
-            println!(
-                "{} and all parts are intact: {} bytes before compression",
-                counted(found.pages, "page"),
-                found.bytes
-            );
+            say!("{} and all parts are intact: {} bytes before compression", counted(found.pages, "page"), found.bytes);
         }
         Format::Text => print(&problems),
     }

@@ -25,7 +25,6 @@ pub mod standby_status_and_promote;
 mod work_dir;
 
 use std::fmt::Display;
-use std::io::Write;
 
 use clap::Subcommand;
 use holdfast_admin::{ArchivePoint, NamedQueues};
@@ -33,6 +32,7 @@ use holdfast_archive::time_text;
 use holdfast_server::fatal_error::Failure;
 
 use crate::cluster_client::small_runtime;
+use crate::printing::say;
 
 /// The subcommands of `archive`.
 #[derive(Debug, Subcommand)]
@@ -67,9 +67,8 @@ pub fn archive(command: &ArchiveCommand) -> Result<(), Failure> {
     }
 }
 
-/// Prints lines. It is no error if their reader has ended, as `head` does.
 pub(crate) fn print(lines: impl IntoIterator<Item = impl Display>) {
-    let _ = lines.into_iter().try_for_each(|line| writeln!(std::io::stdout(), "{line:#}"));
+    lines.into_iter().for_each(|line| say!("{line:#}"));
 }
 
 /// A point with its time, as `--time` and `--point` take them.

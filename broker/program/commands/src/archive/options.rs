@@ -12,14 +12,14 @@ use holdfast_server::fatal_error::{ExitKind, Failure};
 use holdfast_store::{AddressingStyle, Credentials, Encryption, ReadRetry, Settings, SettingsError};
 use jiff::Timestamp;
 
+use crate::printing::note;
+
 /// How long after a time the store may still lack its point, although the cluster runs.
 pub const STORED_WITHIN_MS: u64 = 30_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A restore or a verification makes tens of thousands of requests, and must not end for one of them.
-pub const TIMEOUT: ReadRetry = ReadRetry {
-    limit: Duration::from_secs(300),
-    report: |error| eprintln!("{error}; trying again for up to 5 minutes"),
-};
+pub const TIMEOUT: ReadRetry =
+    ReadRetry { limit: Duration::from_secs(300), report: |error| note!("{error}; trying again for up to 5 minutes") };
 
 /// How to reach a store, and to read its objects.
 #[derive(Clone, Debug, Args)]
@@ -82,7 +82,7 @@ impl StoreArgs {
         let (last, damage) = (found.head.last(), found.damage.clone());
         let head: Head = found.head_for(target).map_err(|damage| ends_early(damage, last))?;
         if let Some(damage) = damage {
-            eprintln!("warning: {damage}; this restore needs only earlier pages");
+            note!("warning: {damage}; this restore needs only earlier pages");
         }
         Ok((archive, head))
     }
@@ -185,7 +185,7 @@ pub fn wait_for(time_ms: u64, archive: &Archive, head: &mut Head) -> Result<(), 
     let mut is_told = false;
     while !is_stored(head) && head.ownership == ArchiveOwnership::Open && wall_ms() < time_ms + STORED_WITHIN_MS {
         if !std::mem::replace(&mut is_told, true) {
-            eprintln!("waiting until the archive has {}", time_text(time_ms));
+            note!("waiting until the archive has {}", time_text(time_ms));
         }
         std::thread::sleep(POLL_INTERVAL);
         archive.follow(head).map_err(failure)?;

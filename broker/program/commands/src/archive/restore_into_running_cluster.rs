@@ -27,6 +27,7 @@ use crate::backup::restored_offsets::RestoredOffsets;
 use crate::backup::select_streams_to_restore::{self, SkippedStreams};
 use crate::backup::stream_restore::{self, StreamRestorer};
 use crate::cluster_client::small_runtime;
+use crate::printing::note;
 
 /// Separates the parts of an id. An argument of a command cannot contain it.
 const SEPARATOR: char = '\0';
@@ -65,7 +66,7 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     }
     let source = described(&plan);
     if fixed.is_some() {
-        eprintln!("an earlier run of this restore has chosen {source}");
+        note!("an earlier run of this restore has chosen {source}");
     }
 
     let lacks_tail = tail.is_some_and(|last| !is_tail_complete(&head) || plan.point.point < last);

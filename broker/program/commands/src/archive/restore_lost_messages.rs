@@ -26,6 +26,7 @@ use super::{point_text, print};
 use crate::backup::restore::Format;
 use crate::backup::restore_client::STEP_BYTES;
 use crate::cluster_client::{ClusterArgs, ClusterClient, RETRY_EVERY, small_runtime};
+use crate::printing::note;
 
 /// Kubernetes keeps this much of a pod's result.
 const RESULT_BYTES: usize = 4096;
@@ -112,7 +113,7 @@ impl LostArgs {
     fn say(&self, line: &str) {
         match self.output {
             Format::Text => print([line]),
-            Format::Json => eprintln!("{line}"),
+            Format::Json => note!("{line}"),
         }
     }
 }
@@ -234,7 +235,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     if let Some(path) = &args.result
         && let Err(error) = std::fs::write(path, shortened(result))
     {
-        eprintln!("the result cannot be written to {}: {error}", path.display());
+        note!("the result cannot be written to {}: {error}", path.display());
     }
     Ok(())
 }

@@ -33,6 +33,7 @@ use crate::backup::source_options::OriginArgs;
 use crate::cluster_client::{MemberConfig, small_runtime};
 use crate::history::replay::{ReplayArgs, replay};
 use crate::offset_gap_option::OffsetGapArgs;
+use crate::printing::{self, say};
 
 /// The subcommands of `restore`.
 #[derive(Debug, Subcommand)]
@@ -193,8 +194,8 @@ fn build_from_archive(url: &str, args: &BuildArgs) -> Result<(), Failure> {
     let mut summary = summary(&restored, &described(&plan), dir.path());
     chosen.add_to(&mut result, &mut summary);
     match args.output {
-        Format::Json => println!("{result:#}"),
-        Format::Text => print!("{summary}\n{}", as_text(&restored, &new)),
+        Format::Json => say!("{result:#}"),
+        Format::Text => printing::print(format_args!("{summary}\n{}", as_text(&restored, &new))),
     }
     Ok(())
 }
@@ -212,10 +213,14 @@ fn build_from_copies(args: &BuildArgs) -> Result<(), Failure> {
     install(dir.path())?;
     clean_up(dir.path())?;
     match args.output {
-        Format::Json => println!("{:#}", as_json(&restored, &manifest.id, &new)),
+        Format::Json => say!("{:#}", as_json(&restored, &manifest.id, &new)),
         Format::Text => {
             let summary = summary(&restored, &format!("backup {}", manifest.id), dir.path());
-            print!("{summary}, from the copies of {}\n{}", restored.read.join(", "), as_text(&restored, &new));
+            printing::print(format_args!(
+                "{summary}, from the copies of {}\n{}",
+                restored.read.join(", "),
+                as_text(&restored, &new)
+            ));
         }
     }
     Ok(())

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::backup::dead_letter_sources::DeadLetterSources;
 use crate::cluster_client::{ClusterArgs, ClusterCallError, ClusterClient, NotFound, RETRY_EVERY};
+use crate::printing::{note, say};
 
 /// Approximate size of the messages in one step.
 pub const STEP_BYTES: usize = 256 << 10;
@@ -156,7 +157,7 @@ impl RestoreClient {
         if sources.is_empty() || self.machine_version().await? >= MachineVersion::RESTORED_DEAD_LETTERS {
             self.sources = sources;
         } else {
-            eprintln!(
+            note!(
                 "dead letters and delayed messages in transit may arrive twice, since not all members run this release"
             );
         }
@@ -204,9 +205,9 @@ impl RestoreClient {
     async fn pause(&mut self, target: &RestoreTarget) -> Result<(), Failure> {
         let what = format!("queue '{}' in vhost '{}'", target.name, target.vhost);
         if self.machine_version().await? < MachineVersion::RESTORED_PAUSES {
-            eprintln!("{what} is restored without its pause, since not all members run this release: pause it again");
+            note!("{what} is restored without its pause, since not all members run this release: pause it again");
         } else if self.later_step(RestoreStep::Pause { target: target.clone() }).await?.complete != Some(true) {
-            eprintln!("{what} is paused, as its original was");
+            note!("{what} is paused, as its original was");
         }
         Ok(())
     }
@@ -215,9 +216,9 @@ impl RestoreClient {
         let what = format!("queue '{}' in vhost '{}'", target.name, target.vhost);
         let step = RestoreStep::DeliveryRate { target: target.clone(), per_second };
         if self.machine_version().await? < MachineVersion::JOBS {
-            eprintln!("{what} is restored without its delivery rate, since not all members run this release");
+            note!("{what} is restored without its delivery rate, since not all members run this release");
         } else if self.later_step(step).await?.complete != Some(true) {
-            eprintln!("{what} delivers at most {per_second} messages a second, as its original did");
+            note!("{what} delivers at most {per_second} messages a second, as its original did");
         }
         Ok(())
     }
@@ -313,7 +314,7 @@ impl RestoreClient {
 
     fn print_progress(&mut self, target: &RestoreTarget, there: u64, total: u64) {
         if self.told.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
-            println!("queue '{}' in vhost '{}': {there} of {}", target.name, target.vhost, counted(total, "message"));
+            say!("queue '{}' in vhost '{}': {there} of {}", target.name, target.vhost, counted(total, "message"));
             self.told = Some(Instant::now());
         }
     }

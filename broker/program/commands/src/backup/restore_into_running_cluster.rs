@@ -20,6 +20,7 @@ use crate::backup::restore_from_files;
 use crate::backup::source_options::OriginArgs;
 use crate::cluster_client::{ClusterArgs, small_runtime};
 use crate::offset_gap_option::OffsetGapArgs;
+use crate::printing::{note, say};
 
 /// With these, the copy of a single queue would empty itself, and send old dead letters to the queues in use.
 const NOT_FOR_A_COPY: [&str; 6] = [
@@ -79,11 +80,11 @@ impl SourceArgs {
         if let Some(path) = &self.result
             && let Err(error) = std::fs::write(path, result.to_string())
         {
-            eprintln!("the result cannot be written to {}: {error}", path.display());
+            note!("the result cannot be written to {}: {error}", path.display());
         }
         match self.output {
-            Format::Json => println!("{result}"),
-            Format::Text => println!("{in_words}"),
+            Format::Json => say!("{result}"),
+            Format::Text => say!("{in_words}"),
         }
     }
 }
@@ -286,8 +287,8 @@ pub async fn abandon(args: &AbandonArgs) -> Result<(), Failure> {
         None => format!("vhost '{}'", args.vhost),
     };
     match take_out(&mut loader, args).await? {
-        true => println!("the partial restore of {what} is removed"),
-        false => println!("nothing was done: no restore of {what} is under way"),
+        true => say!("the partial restore of {what} is removed"),
+        false => say!("nothing was done: no restore of {what} is under way"),
     }
     Ok(())
 }

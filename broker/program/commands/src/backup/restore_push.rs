@@ -26,6 +26,8 @@ use hyper::body::{Body, Frame, SizeHint};
 use rustls::ClientConfig;
 use tokio::time::{Instant, sleep};
 
+use crate::printing::{note, say};
+
 /// Files are sent in pieces of this size.
 const PIECE_BYTES: usize = 256 << 10;
 /// Time limit of a request without a body.
@@ -115,7 +117,7 @@ impl Retries {
     /// have mistyped the address.
     pub fn failed(&self, why: &str) {
         if self.told.borrow_mut().insert(why.to_owned()) {
-            eprintln!("{why}; trying again for up to {} seconds", self.timeout.as_secs());
+            note!("{why}; trying again for up to {} seconds", self.timeout.as_secs());
         }
     }
 }
@@ -243,7 +245,7 @@ impl Pusher {
     }
 
     fn tell(&self, what: &str) {
-        println!("backup {}, member {}: {what}", self.backup, self.member);
+        say!("backup {}, member {}: {what}", self.backup, self.member);
     }
 
     /// Sends a file until it has arrived, or is found to be damaged.

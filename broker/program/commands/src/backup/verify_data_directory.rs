@@ -10,6 +10,8 @@ use holdfast_server::backup::open_backup_files::{hold_in, member_of, read_manife
 use holdfast_server::fatal_error::{ExitKind, Failure};
 use serde_json::json;
 
+use crate::printing::say;
+
 /// Compares the copy in `dir` with the manifest, and prints each difference to standard output.
 ///
 /// # Errors
@@ -44,14 +46,14 @@ fn report(manifest: &Manifest, member: &MemberEntry, problems: &[Problem], as_js
             "messages": messages,
             "problems": problems.iter().map(problem).collect::<Vec<_>>(),
         });
-        return println!("{report:#}");
+        return say!("{report:#}");
     }
     for problem in problems {
-        println!("{problem}");
+        say!("{problem}");
     }
     if problems.is_empty() {
         let (files, messages) = (counted(member.files.len(), "file"), counted(messages, "message"));
-        println!(
+        say!(
             "backup {}, member {}: {files}, {} and {messages} match the manifest",
             manifest.id,
             member.name,

@@ -1,7 +1,6 @@
 //! Starts, watches and stops the member processes of a local development cluster (`holdfast-broker dev`).
 
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -22,11 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cluster_layout::{Layout, MemberPlan};
 use super::member_logs::MemberLogs;
 use super::{client_addresses, example_commands};
-
-/// As `println!`, but a closed output does not end the cluster.
-macro_rules! say {
-    ($($text:tt)*) => { drop(writeln!(std::io::stdout(), $($text)*)) };
-}
+use crate::printing::say;
 
 /// How long the members may take to answer, and to become ready.
 const START: Duration = Duration::from_secs(90);

@@ -36,6 +36,8 @@ use open_archives::{ArchiveArgs, OpenArchives};
 use output::Output;
 use query_options::QueryArgs;
 
+use crate::printing::note;
+
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
     #[command(flatten)]
@@ -121,6 +123,6 @@ fn write_result(path: Option<&Path>, result: &Value) {
     if let Some(path) = path
         && let Err(error) = std::fs::write(path, result.to_string())
     {
-        eprintln!("the result cannot be written to {}: {error}", path.display());
+        note!("the result cannot be written to {}: {error}", path.display());
     }
 }

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 use holdfast_server::backup::open_backup_files::sha256_hex;
 use holdfast_server::fatal_error::{ExitKind, Failure};
 
+use crate::printing::note;
+
 /// For a client to come, and for it to read on: a pager may wait for its user.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);
 /// For its token.
@@ -46,7 +48,7 @@ impl Output {
         let listener = listener.map_err(|error| {
             Failure::new(ExitKind::Unavailable, format!("cannot listen on port {port}: {error}"), "choose another port")
         })?;
-        eprintln!("waiting for a client");
+        note!("waiting for a client");
         let until = Instant::now() + CLIENT_TIMEOUT;
         while Instant::now() < until {
             match listener.accept() {

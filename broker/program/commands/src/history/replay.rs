@@ -31,6 +31,7 @@ use crate::backup::restore::Format;
 use crate::backup::restore_client::{QueueSize, RestoreClient};
 use crate::backup::stream_restore;
 use crate::cluster_client::{ClusterArgs, MemberConfig, small_runtime};
+use crate::printing::note;
 
 #[derive(Debug, Args)]
 #[command(
@@ -116,7 +117,7 @@ pub fn replay(args: &ReplayArgs, config: MemberConfig<'_>) -> Result<(), Failure
     let id_begins = format!("{}\0{}\0", args.id, &question[..32]);
     let extent = match runtime.block_on(earlier_extent(&mut client, &args.target(String::new()), &id_begins))? {
         Some(extent) => {
-            eprintln!(
+            note!(
                 "this continues an earlier run, whose range ends at {}: for later messages, choose another --new-name",
                 time_text(extent.until_ms)
             );
@@ -130,7 +131,7 @@ pub fn replay(args: &ReplayArgs, config: MemberConfig<'_>) -> Result<(), Failure
     };
     let query = args.query.query(extent.since_ms, extent.until_ms, args.query.fates().unwrap_or_else(fates_to_replay));
     let query = Query { needs_bodies: true, new_name: Some(args.new_name.clone()), ..query };
-    let mut history = archives.read(query, &mut |line| eprintln!("{line}"))?;
+    let mut history = archives.read(query, &mut |line| note!("{line}"))?;
     if !history.holes.is_empty() && !args.allow_partial {
         let problem = format!("the archive is incomplete: {}", holes_text(&history.holes).join("; "));
         let remedy = "choose another range, or accept that with --allow-partial (allowPartial): a message that was deleted or \

@@ -11,6 +11,7 @@ use tokio::runtime::Runtime;
 
 use super::progress_line::ProgressLine;
 use crate::cluster_client::{ClusterClient, RETRY_EVERY};
+use crate::printing::note;
 
 /// A new queue gets one replay, and keeps its position under this number.
 const SOURCE: u64 = 0;
@@ -67,7 +68,7 @@ impl<'a> ReplaySender<'a> {
         if self.queue != target || self.unsent_bytes >= BATCH_BYTES {
             self.flush()?;
             target.clone_into(&mut self.queue);
-            self.line.due(progress).into_iter().for_each(|line| eprintln!("{line}"));
+            self.line.due(progress).into_iter().for_each(|line| note!("{line}"));
         }
         let target = match self.targets.get_mut(target) {
             Some(known) => known,
@@ -110,7 +111,7 @@ impl<'a> ReplaySender<'a> {
             let messages = Vec::from_iter(fitting.cloned());
             if messages.is_empty() && progress.exists {
                 if !std::mem::replace(&mut is_told, true) {
-                    eprintln!(
+                    note!(
                         "waiting at the length limit of '{name}': move or delete messages, or raise the operator policy's limit"
                     );
                 }

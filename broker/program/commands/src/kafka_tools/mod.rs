@@ -3,7 +3,7 @@
 mod connection;
 
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -13,6 +13,8 @@ use holdfast_kafka::messages::{CreateTopicsRequest, MetadataRequest, MetadataRes
 use holdfast_kafka::supported_apis::{Request, Response};
 
 use connection::{Connection, TIMEOUT, check, unexpected};
+
+use crate::printing::{note, say};
 
 #[derive(Parser)]
 #[command(multicall = true)]
@@ -96,12 +98,11 @@ pub fn run(called: &Path) -> Option<ExitCode> {
     });
     Some(match lines {
         Ok(lines) => {
-            // `grep -q` closes its input early.
-            let _ = lines.iter().try_for_each(|line| writeln!(io::stdout(), "{line}"));
+            lines.iter().for_each(|line| say!("{line}"));
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("{name}: {}: {error}", server.bootstrap_server);
+            note!("{name}: {}: {error}", server.bootstrap_server);
             ExitCode::FAILURE
         }
     })

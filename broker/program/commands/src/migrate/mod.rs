@@ -46,6 +46,8 @@ use management_client::{Cluster, Role};
 use progress::print_line;
 use shovels::{Shovels, SourceAddress};
 
+use crate::printing;
+
 /// The options of `migrate`. They may hold passwords, so they have no `Debug`.
 #[derive(Args)]
 #[command(after_help = "Passwords may also be in HOLDFAST_FROM_PASSWORD and HOLDFAST_TO_PASSWORD. The exit code is 1 \
@@ -156,7 +158,7 @@ pub async fn migrate(args: &MigrateArgs) -> Result<bool, Failure> {
 fn is_wanted(task: &str) -> bool {
     let mut answer = String::new();
     if std::io::stdin().is_terminal() {
-        eprint!("Continue, and {task}? [y/N] ");
+        printing::print_to_stderr(format_args!("Continue, and {task}? [y/N] "));
         let _ = std::io::stdin().read_line(&mut answer);
     }
     let is_yes = ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());

@@ -2,10 +2,11 @@
 //! a log.
 
 use std::collections::VecDeque;
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use super::formatting::grouped;
+use crate::printing::{self, say};
 
 const LINE_EVERY: Duration = Duration::from_secs(10);
 /// The rate is the average of this time.
@@ -14,14 +15,8 @@ const BAR: u64 = 20;
 /// More lines might not fit the terminal, and could not be redrawn then.
 const MAX_LINES: usize = 10;
 
-/// Prints a line. A closed output must not end the command while its shovels run.
 pub fn print_line(text: &str) {
-    write(&format!("{text}\n"));
-}
-
-fn write(text: &str) {
-    let mut out = std::io::stdout().lock();
-    let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    say!("{text}");
 }
 
 pub struct Totals {
@@ -54,7 +49,7 @@ impl Progress {
 
     pub fn clear(&mut self) {
         if self.drawn > 0 {
-            write(&format!("\r\x1b[{}A\x1b[J", std::mem::take(&mut self.drawn)));
+            printing::print(format!("\r\x1b[{}A\x1b[J", std::mem::take(&mut self.drawn)));
         }
     }
 
@@ -71,7 +66,7 @@ impl Progress {
             lines.extend(running.iter().take(MAX_LINES).map(|line| format!("  {line}")));
             self.clear();
             // Long lines are cut, not wrapped, so that their number is known.
-            write(&format!("\x1b[?7l{}\n\x1b[?7h", lines.join("\n")));
+            printing::print(format!("\x1b[?7l{}\n\x1b[?7h", lines.join("\n")));
             self.drawn = lines.len();
         } else if now - self.logged_at >= LINE_EVERY {
             self.logged_at = now;

@@ -23,6 +23,8 @@ use serde_json::{Value, json};
 
 use acl_file::Acl;
 
+use crate::printing::note;
+
 /// The queues of sessions and of shared subscriptions.
 const QUEUES: &str = "^mqtt-(subscription|shared)-";
 const SUBSCRIPTIONS: &str = "A subscription must lie within one rule that allows reading. Mosquitto accepts a wider one, \
@@ -86,12 +88,12 @@ pub fn convert(args: &ConvertArgs) -> Result<bool, Failure> {
     })?;
     for (path, remarks) in [(&args.password_file, &of_passwords), (&args.acl_file, &of_rules)] {
         let Some(path) = path else { continue };
-        remarks.iter().for_each(|Remark { line, text }| eprintln!("{}:{line}: {text}", path.display()));
+        remarks.iter().for_each(|Remark { line, text }| note!("{}:{line}: {text}", path.display()));
     }
     if args.acl_file.is_some() {
-        eprintln!("{SUBSCRIPTIONS}");
+        note!("{SUBSCRIPTIONS}");
     }
-    eprintln!(
+    note!(
         "Users converted: {}. An import replaces the cluster's users of the same names, except administrators.",
         hashes.len()
     );

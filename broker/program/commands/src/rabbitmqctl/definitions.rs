@@ -11,6 +11,7 @@ use serde_json::Value as Json;
 
 use super::mutating_commands::read;
 use super::{Api, CommandError, CtlArgs};
+use crate::printing::note;
 
 /// Carries out the command. Returns what to print.
 pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
@@ -47,7 +48,7 @@ async fn import(api: &Api, file: &str) -> Result<(), CommandError> {
         api.member.request_raw(Request::post("/api/definitions"), body, api.timeout).await?;
     let parsed = serde_json::from_slice::<Json>(&answer);
     for warning in parsed.iter().filter_map(|it| it["warnings"].as_array()).flatten() {
-        eprintln!("Warning: {}", warning["reason"].as_str().unwrap_or_default());
+        note!("Warning: {}", warning["reason"].as_str().unwrap_or_default());
     }
     match parsed {
         _ if (200..300).contains(&status) => Ok(()),

@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use super::options::Formatter;
 use super::table_output::table;
 use super::{Api, CommandError, CtlArgs, limits, segment};
+use crate::printing::note;
 
 /// A list: its source in the management API, and its columns.
 pub struct List {
@@ -370,7 +371,7 @@ pub async fn show(args: &CtlArgs, api: &Api, own_name: &str) -> Result<String, C
         .collect();
     for column in columns.iter().filter(|column| list.lacking.split(' ').any(|it| it == *column)) {
         if !args.is_quiet() && !rows.is_empty() && rows.iter().all(|row| row[column].is_null()) {
-            eprintln!("Note: Holdfast has no values for the column {column}");
+            note!("Note: Holdfast has no values for the column {column}");
         }
     }
     Ok(table(args, &filled(title, str::to_owned), &columns, &rows))

@@ -4,9 +4,10 @@ use holdfast_admin::jobs::{Action, Filter, Follow, JobOrder, QueueClient, Report
 
 use super::options::Formatter;
 use super::{Api, CommandError, CtlArgs};
+use crate::printing::note;
 
 fn note(text: &str) {
-    eprintln!("{text}");
+    note!("{text}");
 }
 
 /// Returns what to print.

@@ -6,7 +6,6 @@
 //!
 //! To add a command, begin with its row in `command_table`.
 
-use std::io::Write;
 use std::time::Duration;
 
 use clap::CommandFactory;
@@ -19,6 +18,8 @@ use crate::pre_stop::local_client;
 use crate::single_node;
 use api_client::{Api, segment};
 use command_table::Kind;
+
+use crate::printing::{self, note};
 pub use options::CtlArgs;
 
 pub(crate) mod api_client;
@@ -136,12 +137,11 @@ type LoadConfig<'a> = &'a dyn Fn() -> Result<Config, Failure>;
 pub async fn run(tool: Tool, args: &CtlArgs, config: LoadConfig<'_>) -> u8 {
     match answer(tool, args, config).await {
         Ok((code, text)) => {
-            // A failed write is no error: the reader of a pipe may end early, as `head` does.
-            let _ = std::io::stdout().write_all(text.as_bytes());
+            printing::print(text);
             code
         }
         Err(CommandError { code, message }) => {
-            eprintln!("Error: {message}");
+            note!("Error: {message}");
             code
         }
     }

@@ -12,6 +12,7 @@ use serde_json::{Value as Json, json};
 
 use super::options::Formatter;
 use super::{Api, CommandError, CtlArgs, FAILED, limits, segment};
+use crate::printing;
 
 /// Carries out the command. Returns what to print.
 pub async fn execute(args: &CtlArgs, api: &Api) -> Result<String, CommandError> {
@@ -168,7 +169,7 @@ fn password(given: &[&str]) -> Result<String, CommandError> {
         return Ok((*password).to_owned());
     }
     if std::io::stdin().is_terminal() {
-        eprint!("Password: ");
+        printing::print_to_stderr("Password: ");
     }
     let mut line = String::new();
     match std::io::stdin().read_line(&mut line) {

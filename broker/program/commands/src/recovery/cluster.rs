@@ -17,6 +17,7 @@ use holdfast_server::quorum_loss_recovery::forced_recovery_plan::{HashedPlan, no
 use serde_json::{Value, json};
 
 use crate::offset_gap_option::OffsetGapArgs;
+use crate::printing::{self, say};
 use crate::recovery::queues::{RecoverQueuesCommand, recover_queues};
 
 /// The subcommands of `recover`.
@@ -82,14 +83,14 @@ pub fn recover(command: &RecoverCommand) -> Result<bool, Failure> {
         RecoverCommand::Queues { command } => recover_queues(command),
         RecoverCommand::Survey { dir } => {
             let stopped = StoppedDir::open_to_read(dir)?.ok_or_else(|| nothing_there(dir))?;
-            println!("{}", to_json(&stopped.dir_inventory)?);
+            say!("{}", to_json(&stopped.dir_inventory)?);
             Ok(true)
         }
         RecoverCommand::Plan(args) => {
             let planned = Planned::make(args, None)?;
             match args.output {
-                Format::Json => println!("{:#}", planned.as_json()),
-                Format::Text => print!("{}", planned.as_text(args)),
+                Format::Json => say!("{:#}", planned.as_json()),
+                Format::Text => printing::print(planned.as_text(args)),
             }
             Ok(!planned.made.plan.is_needed)
         }
@@ -97,8 +98,8 @@ pub fn recover(command: &RecoverCommand) -> Result<bool, Failure> {
             let planned = Planned::make(args, Some(plan_hash))?;
             let applied = planned.apply(plan_hash, *nonce, gap.with_warning())?;
             match args.output {
-                Format::Json => println!("{:#}", applied.as_json(&planned)),
-                Format::Text => print!("{}", applied.as_text(&planned)),
+                Format::Json => say!("{:#}", applied.as_json(&planned)),
+                Format::Text => printing::print(applied.as_text(&planned)),
             }
             Ok(true)
         }

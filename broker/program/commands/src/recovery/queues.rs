@@ -16,6 +16,7 @@ use serde_json::json;
 
 use crate::backup::restore_push::{AccessArgs, admin_address};
 use crate::offset_gap_option::OffsetGapArgs;
+use crate::printing::{self, say};
 use crate::recovery::cluster::Format;
 
 /// How long the command waits for an answer. A member answers within ten seconds.
@@ -74,8 +75,8 @@ pub fn recover_queues(command: &RecoverQueuesCommand) -> Result<bool, Failure> {
         RecoverQueuesCommand::Plan(args) => {
             let answer = runtime.block_on(args.ask(calls::PlanQueueRecovery { body: args.body() }))?;
             match args.output {
-                Format::Json => println!("{:#}", json!(answer)),
-                Format::Text => print!("{}", as_text(&answer)?),
+                Format::Json => say!("{:#}", json!(answer)),
+                Format::Text => printing::print(as_text(&answer)?),
             }
             Ok(!answer.needed)
         }
@@ -84,8 +85,8 @@ pub fn recover_queues(command: &RecoverQueuesCommand) -> Result<bool, Failure> {
                 QueueRecovery { plan_hash: Some(plan_hash.clone()), offset_gap: gap.with_warning(), ..args.body() };
             runtime.block_on(args.ask(calls::ApplyQueueRecovery { body }))?;
             match args.output {
-                Format::Json => println!("{:#}", json!({ "planHash": plan_hash })),
-                Format::Text => println!("done: the queues serve as soon as their replicas are rewritten"),
+                Format::Json => say!("{:#}", json!({ "planHash": plan_hash })),
+                Format::Text => say!("done: the queues serve as soon as their replicas are rewritten"),
             }
             Ok(true)
         }

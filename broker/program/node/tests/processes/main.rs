@@ -20,6 +20,7 @@ mod imported_guest;
 mod journal;
 mod link_parameters;
 mod lost_messages;
+mod lost_output;
 mod management;
 mod management_guards;
 mod member_fixture;
