@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use holdfast_engine::admin::{AdminAction, AdminRequest, LinkReport};
+use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, LinkReport};
 use holdfast_engine::{AdminRequestId, Encoded, Input, Output, PayloadReadJob};
 use holdfast_machines::MachineVersion;
 use holdfast_machines::ids::BootId;
@@ -197,6 +197,8 @@ pub struct World {
     /// The times from a fault to such a first confirm.
     pub service_gaps_us: Vec<u64>,
     admin_answers: BTreeMap<u64, Result<(), Violation>>,
+    /// The number of requests to append lost messages that a queue has confirmed.
+    pub confirmed_appends: u64,
     /// The last answer to a request for the reports of shovels and federation.
     pub link_reports: Vec<LinkReport>,
     /// What has left each member for another cluster, and was not fetched yet.
@@ -281,6 +283,7 @@ impl World {
             unanswered_faults: Vec::new(),
             service_gaps_us: Vec::new(),
             admin_answers: BTreeMap::new(),
+            confirmed_appends: 0,
             link_reports: Vec::new(),
             leaving: Vec::new(),
             steps: 0,
@@ -669,6 +672,9 @@ impl World {
                 return self.give(member, Input::PasswordChecked { token, outcome });
             }
             Output::AdminReply { request, reply } => {
+                if matches!(&reply, Ok(AdminReply::LostProgress(progress)) if progress.position > 0) {
+                    self.confirmed_appends += 1;
+                }
                 let reply = reply.map(|reply| self.keep_link_reports(reply));
                 self.admin_answers.insert(request.0, reply.map_err(|error| Violation(error.error)));
             }

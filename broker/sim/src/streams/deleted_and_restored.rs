@@ -90,6 +90,7 @@ impl Scenario {
     }
 
     fn delete_under_load(&mut self, world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
+        let confirmed_before = world.confirmed_appends;
         self.load(world, rng.range(0, 40), rng)?;
         if rng.chance(30) {
             let who = FaultTarget::Member(rng.index(MEMBERS));
@@ -105,6 +106,10 @@ impl Scenario {
         }
         self.load(world, 10, rng)?;
         self.watch(world, if self.has_had_faults { 8 * SECOND_US } else { SECOND_US })?;
+        // A replica can apply its last entries in the step that destroys it, where `watch` does not see them.
+        let confirmed = world.confirmed_appends - confirmed_before;
+        self.told_end = self.told_end.max(confirmed);
+        self.applied_end = self.applied_end.max(confirmed);
         run::wait_until_ready(world)
     }
 }
