@@ -484,7 +484,11 @@ impl<F: FileSystem> Recovery<F> {
                 self.account_for_tail();
                 for listed in &damaged {
                     let why = format!("batch {sequence} in {name} at byte {offset} is damaged");
-                    self.damage(&name, &format!("{why}: records of {} have wrong checksums", listed.key));
+                    let what = match listed.key {
+                        JOURNAL_KEY => "the record of removed segments has a wrong checksum".to_owned(),
+                        key => format!("records of {key} have wrong checksums"),
+                    };
+                    self.damage(&name, &format!("{why}: {what}"));
                     self.replay.damaged(listed, &why);
                     // Only an inspection uses the valid records of a damaged group. After a start, the peers send all
                     // records of the batch again, so that the log is written without gaps.

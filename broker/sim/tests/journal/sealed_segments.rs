@@ -8,7 +8,7 @@ use holdfast_journal::{
 };
 use holdfast_sim::disk::SimDisk;
 
-use crate::damage::{batch, edited, filled};
+use crate::damage::{batch, edited, filled, newest};
 
 /// A disk with some sealed segments, all with footers, and its journal.
 fn sealed_disk() -> (SimDisk, Journal<SimDisk>) {
@@ -90,7 +90,10 @@ fn scrubbed(journal: &mut Journal<SimDisk>) -> MaintenanceReport {
     while run_task(journal) {}
     journal.begin_scrub();
     let mut all = MaintenanceReport::default();
-    while journal.is_scrubbing() {
+    for _ in 0..1_000 {
+        if !journal.is_scrubbing() {
+            return all;
+        }
         journal.grant(1 << 20);
         run_task(journal);
         if let Some(maintenance) = journal.maintenance_report().expect("maintenance") {
@@ -99,7 +102,26 @@ fn scrubbed(journal: &mut Journal<SimDisk>) -> MaintenanceReport {
             all.lost_checkpoints.extend(maintenance.lost_checkpoints);
         }
     }
-    all
+    panic!("the scrub does not end");
+}
+
+/// Regression: the journal took its own record for a group, and the scrub never got past it.
+#[test]
+fn a_scrub_ends_after_a_start_with_a_damaged_record_of_removed_segments() {
+    let (disk, mut journal) = filled(3);
+    let ops = (0..3).map(|group| Op::Destroy { key: test_key(group) }).collect();
+    journal.write(&Batch { id: BatchId(0), ops }).expect("write");
+    // The first of these batches removes the old segments. The others prove that it was durable.
+    let [.., end] = [1, 2, 3].map(|number| journal.write(&batch(number)).expect("write").records[0].location.offset);
+    let file = newest(&disk);
+    let mut reported = 0;
+    for at in (0..end as usize).step_by(16) {
+        let damaged = edited(&disk, &file, |bytes| bytes[at] ^= 1);
+        let Ok((mut journal, recovered)) = Journal::open(damaged, small_config(2)) else { continue };
+        scrubbed(&mut journal);
+        reported += recovered.findings.iter().filter(|it| it.what.contains("the record of removed segments")).count();
+    }
+    assert!(reported > 0, "no changed byte was in that record");
 }
 
 #[test]

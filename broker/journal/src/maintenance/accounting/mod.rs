@@ -207,6 +207,9 @@ impl Accounting {
 
     /// Counts the damaged records of a group in a batch. `listed` comes from the batch header.
     pub(crate) fn damaged(&mut self, listed: &ListedGroup, segment: u32) {
+        if listed.key == JOURNAL_KEY {
+            return;
+        }
         self.change_group(listed.key, segment, |group, segments| {
             if let Some((first, last)) = listed.entries {
                 group.truncate(first, segments);
