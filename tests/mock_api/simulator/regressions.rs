@@ -5,6 +5,7 @@ use super::{
     search::assert_holds,
     steps::Step::{self, *},
 };
+use crate::fake_admission::policies::{Operations, Policy, Rule};
 
 const REPAIRS: Step = Edit("health: {replaceMembers: true}");
 const CERTIFICATE: Step = Edit("listeners: {clientTLS: {secretName: certs}}");
@@ -214,6 +215,19 @@ regressions! {
         Run(1),
         Revert,
     ];
+    a_canary_does_not_hold_back_the_fix_of_a_member_that_loses_its_pod_during_the_update: [
+        CANARY,
+        Settle,
+        Hang(0),
+        AddPolicy(Policy::new("pods", Operations::Create, Rule::ForbidImageTag("1"))),
+        DeletePod(2),
+        UPGRADE,
+        Settle,
+        DeletePod(1),
+        Settle,
+    ];
+    a_canary_does_not_hold_back_the_fix_of_a_failed_update_while_another_member_crashes:
+        [CANARY, Settle, Edit("image: 'broker:absent'"), Run(4), BreakDisk(0), UPGRADE, Settle];
     a_revert_reaches_the_successor_of_a_lost_member:
         [Settle, DeleteNode(0), Edit("pod: {spec: {nodeSelector: {pool: absent}}}")];
 }

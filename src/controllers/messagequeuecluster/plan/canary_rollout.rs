@@ -101,7 +101,7 @@ pub fn plan(
             let can_run_canary = status.last_good_spec.is_some() || observed.quorum_member().is_some();
             gate.closed = waits.as_ref().filter(|_| can_run_canary).map(|it| it.message.clone()).or_else(recording);
             if is_recorded && update.failure.is_none() {
-                gate.exempt = numbers(&|member| update.failing_before.contains(&member.name));
+                gate.exempt = numbers(&|it| update.failing_before.contains(&it.name) || !it.may_be_victim_of_update());
             }
             let roll = roll(&gate);
             plan.keep_last_good = numbers(&|it| {

@@ -112,7 +112,15 @@ impl Member<'_> {
     }
 
     pub fn has_failed_template(&self) -> bool {
-        let has_restarted = self.pod.is_some_and(|pod| pod.restarts.is_some());
-        self.stage == Stage::Abandoned && (has_restarted || self.problem().is_some())
+        self.stage == Stage::Abandoned && (self.has_restarted() || self.problem().is_some())
+    }
+
+    /// If it is down, could an updated member have caused that? Not if its broker has never started in its pod.
+    pub fn may_be_victim_of_update(&self) -> bool {
+        self.has_restarted() && !self.has_failed_template()
+    }
+
+    fn has_restarted(&self) -> bool {
+        self.pod.is_some_and(|pod| pod.restarts.is_some())
     }
 }
