@@ -115,7 +115,7 @@ impl Member<'_> {
         self.stage == Stage::Abandoned && (self.has_restarted() || self.problem().is_some())
     }
 
-    /// If it is down, could an updated member have caused that? Not if its broker has never started in its pod.
+    /// Could an updated member have made its broker crash? Not if it runs the template of a failed update.
     pub fn may_be_victim_of_update(&self) -> bool {
         self.has_restarted() && !self.has_failed_template()
     }
